@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage } from "node:http";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { Piscina } from "piscina";
-import { z } from "zod";
+import * as z from "zod";
 import { pg } from "./clients.ts";
 
 const { values: flags } = parseArgs({

@@ -1,7 +1,7 @@
 /** The settings that a backup directory stores alongside its backups. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { warn } from "../terminal/output.ts";
 import { replaceFile } from "./replace-file.ts";
 

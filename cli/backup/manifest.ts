@@ -1,7 +1,7 @@
 /** The manifest lists what a complete backup contains. The export's records have the size and hash of each file. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { type Contents, DamagedExport, EXPORT } from "./export-file.ts";
 
 export const MANIFEST = "backup.manifest.json";

@@ -1,7 +1,7 @@
 /** Opens a compiled Noir program, as nargo or noir_wasm has written it. */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import { isUrl, openSource, reading, type Source } from "./source.ts";

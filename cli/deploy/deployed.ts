@@ -1,5 +1,5 @@
 /** Asks Cloudflare what a script has now. A deployment replaces all its bindings, and the cluster's address may be unknown. */
-import { z } from "zod";
+import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { askWrangler } from "../project/wrangler.ts";
 

@@ -2,7 +2,7 @@
  * Preserves the state of a Worker's workers.dev address. Unless `workers_dev` is set, wrangler turns that address off when there is a
  * route, which disconnects every pool and client. Without a route it turns the address on, which may bypass Access and firewall rules.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { askWrangler } from "../project/wrangler.ts";
 import { print } from "../terminal/output.ts";

@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { readJson } from "../../process/files/read-json.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";

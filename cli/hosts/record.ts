@@ -1,7 +1,7 @@
 /** What `hosts install` remembers between its runs. The file lies in root's folder of `hosts init`, where no service can change it. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";

@@ -1,7 +1,7 @@
 /** The folder that `hosts invite` writes, and `hosts install` reads on the new machine. It has all keys of the cluster. */
 import { existsSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { GITIGNORE } from "../../process/files/git-ignore.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";

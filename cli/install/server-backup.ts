@@ -1,7 +1,7 @@
 /** `server.json` in a backup contains what a new server needs besides the data. It omits `cluster.key` and the keys derived from it. */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { flush } from "../../process/files/flush.ts";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { readJson } from "../../process/files/read-json.ts";

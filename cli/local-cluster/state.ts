@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem } from "../../process/problem.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";

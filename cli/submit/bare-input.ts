@@ -2,7 +2,7 @@
  * An input is bare, or a request with the inputs in `input`. This finds a mixture of both: a field of the request among the inputs
  * would go to the prover and check nothing, and an input beside `input` would be dropped.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { OPTION_NAMES } from "../../src/api/task-options.ts";

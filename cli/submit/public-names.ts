@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { z } from "zod";
+import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { decodeText, parseJson } from "../../src/api/json-file.ts";

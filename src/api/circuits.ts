@@ -1,5 +1,5 @@
 /** Schemas for circuits: those in the code, and those that operators register. */
-import { z } from "zod";
+import * as z from "zod";
 import type { circuitDefinition } from "../proofs/registered/index.ts";
 import type { DEFINITION_RULES } from "../state-machine/versions.ts";
 import { consistencyParameter, identifier, limitParameter, listOf } from "./fields.ts";

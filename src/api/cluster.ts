@@ -1,6 +1,6 @@
 /** Schemas for health, status, circuits and faults. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { ROLES } from "../config/tokens.ts";
 import { SIGNALS_MAX } from "../proofs/systems/catalog.ts";
 import { ANY_OBJECT } from "./fields.ts";

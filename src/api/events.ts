@@ -1,5 +1,5 @@
 /** Schemas for events. The fields of known kinds are validated. Other kinds accept any object. */
-import { z } from "zod";
+import * as z from "zod";
 import { consistencyParameter, eventLimitParameter, time, waitParameter } from "./fields.ts";
 
 const player = z.union([z.string().min(1), z.number()], { error: "must be a string or a number" });

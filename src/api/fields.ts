@@ -1,5 +1,5 @@
 /** Schemas that several resources share. */
-import { z } from "zod";
+import * as z from "zod";
 import { WAIT_S_MAX } from "./constants.ts";
 
 /** A name that the client chooses, for example for a worker. Its characters are safe in paths and log lines. */

@@ -1,6 +1,6 @@
 /** Schemas for files. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { fileExtension, namedFiles } from "../proofs/systems/fields.ts";
 import { NAMED_TASKS_MAX, type NamedFiles } from "../state-machine/file-records.ts";
 import { FILE_BYTES_MAX } from "./constants.ts";

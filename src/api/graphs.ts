@@ -1,5 +1,5 @@
 /** Schemas for tasks that wait for others. */
-import { z } from "zod";
+import * as z from "zod";
 import { byFileName } from "../proofs/systems/fields.ts";
 import { PARENTS_MAX, type Parents, PIPELINE_TASKS_MAX } from "../state-machine/graph-records.ts";
 import { taskStatuses } from "./constants.ts";

@@ -1,5 +1,5 @@
 /** Schemas for the history of the cluster's work: columns by time, as plots take them. */
-import { z } from "zod";
+import * as z from "zod";
 import type * as shown from "../state-machine/views.ts";
 import { consistencyParameter, instant, type SchemasOf } from "./fields.ts";
 

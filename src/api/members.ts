@@ -1,5 +1,5 @@
 /** Schemas for the members of the cluster and for changes of membership. */
-import { z } from "zod";
+import * as z from "zod";
 import { ADDRESS, LOCATION_HINTS } from "../config/variables.ts";
 import { degraded, fileStoreError, refusals } from "./overview.ts";
 

@@ -1,5 +1,5 @@
 /** Schemas for operations. */
-import { z } from "zod";
+import * as z from "zod";
 import type * as shown from "../state-machine/views.ts";
 import {
   afterParameter,

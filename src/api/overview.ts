@@ -1,5 +1,5 @@
 /** Schemas for the overview: the replicas, the queue and the workers in one answer. */
-import { z } from "zod";
+import * as z from "zod";
 import { time } from "./fields.ts";
 import { taskStatus } from "./tasks.ts";
 

@@ -1,5 +1,5 @@
 /** Schemas for sealed tasks, whose secret inputs the cluster cannot read. */
-import { z } from "zod";
+import * as z from "zod";
 
 /** The largest number of keys that a worker can announce. */
 export const RECIPIENTS_MAX = 16;

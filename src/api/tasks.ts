@@ -1,6 +1,6 @@
 /** Schemas for tasks. */
 
-import { z } from "zod";
+import * as z from "zod";
 import type * as shown from "../state-machine/views.ts";
 import { FIRST_CURSOR, taskStatuses, WAIT_S_MAX, WAITED_TASKS_MAX } from "./constants.ts";
 import {

@@ -1,5 +1,5 @@
 /** Schemas for the tokens that the cluster stores. */
-import { z } from "zod";
+import * as z from "zod";
 import { CIRCUIT_PATTERN, PATTERNS_MAX, ROLES, TOKEN_NAME } from "../config/tokens.ts";
 import { DAY_MS } from "../config/variables.ts";
 

@@ -1,5 +1,5 @@
 /** What an open task waits for, as a code and as a sentence. The command line and the dashboard print the sentence. */
-import { z } from "zod";
+import * as z from "zod";
 import { type TaskSummary, WAITS, type Wait } from "../state-machine/views.ts";
 import { time } from "./fields.ts";
 import { validText } from "./valid-text.ts";

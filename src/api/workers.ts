@@ -1,6 +1,6 @@
 /** Schemas for workers and leases. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { countedFirst } from "../proofs/systems/fields.ts";
 import {
   FAILURE_CAUSES,

@@ -3,7 +3,7 @@
  * all of it for an unknown role, and ignore unknown fields. So an entry always has a role that they know, and a token with a
  * newer field has a hash that they cannot match.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { LIMITED_ROLES, type TokenSecret } from "../state-machine/token-records.ts";
 
 /** `viewer` reads what every role may read. `backup` also reads exports and all files, and reports backups. Neither changes any data. */

@@ -1,5 +1,5 @@
 /** The schema of the variables, all strings. Every message completes the sentence `VARIABLE is "value", but it must be …`. */
-import { z } from "zod";
+import * as z from "zod";
 import { JURISDICTIONS } from "./regions.ts";
 import { tokenList } from "./tokens.ts";
 

@@ -1,7 +1,7 @@
 // Schemas for numbers in circuit inputs: decimal strings, because JSON numbers are exact only up to 2^53. Each number has exactly one
 // valid string, so equal inputs have equal text. Error messages do not contain the value, because inputs are private.
 
-import { z } from "zod";
+import * as z from "zod";
 import { FIELD_ORDER, parseDecimal } from "./field.ts";
 
 /** A decimal string below `bound`. `limit` describes the bound in messages. */

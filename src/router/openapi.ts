@@ -1,5 +1,5 @@
 /** Makes the OpenAPI 3.1 document from the route table. zod writes the JSON Schemas. */
-import { z } from "zod";
+import * as z from "zod";
 import { problemSchema } from "../api/fields.ts";
 import { type ProblemCode, problemStatus, problemTitle } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";

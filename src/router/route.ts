@@ -2,7 +2,7 @@
  * A route is one object: its declaration and its handler. The declaration is the only source of `GET /openapi.json`, of
  * docs/reference/api.md and of access control.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { identifier, taskId } from "../api/fields.ts";
 import { operationId } from "../api/operations.ts";
 import type { Problem, ProblemCode, Reply, Result } from "../api/problem.ts";

@@ -2,7 +2,7 @@
  * The `warnings` of an answer. Unknown fields are accepted and named there, because programs may send them. They are refused only where
  * ignoring them would give a wrong result.
  */
-import { z } from "zod";
+import * as z from "zod";
 import type { FieldError, Problem } from "../api/problem.ts";
 import { optionsWith } from "../api/task-options.ts";
 import { unwrapped } from "../api/tidy.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { z } from "zod";
+import * as z from "zod";
 import { eventSubmission } from "../../src/api/events.ts";
 import { submissionOptions, taskListParameters, taskParameters } from "../../src/api/tasks.ts";
 import { validate } from "../../src/api/validation.ts";

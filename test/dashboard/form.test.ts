@@ -1,7 +1,7 @@
 // The form of a circuit is made of its JSON Schema alone. So every built-in circuit must be complete without a JSON field.
 
 import { describe, expect, test } from "vitest";
-import { z } from "zod";
+import * as z from "zod";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { submissionOptions } from "../../src/api/tasks.ts";
 import {

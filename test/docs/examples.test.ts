@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { parse as parseToml } from "smol-toml";
 import { afterAll, describe, expect, test } from "vitest";
-import { z } from "zod";
+import * as z from "zod";
 import { createProgram, run } from "../../cli/program.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";

@@ -2,7 +2,7 @@
 // one task, and messages that never show what is secret. Proofs themselves are in test/worker-sim and test/cluster.
 
 import { describe, expect, test } from "vitest";
-import { z } from "zod";
+import * as z from "zod";
 import { validate } from "../../src/api/validation.ts";
 import { identityCommitment, SUBGROUP_ORDER } from "../../src/proofs/baby-jubjub.ts";
 import { taskContext } from "../../src/proofs/context.ts";

@@ -5,7 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";

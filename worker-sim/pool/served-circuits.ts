@@ -12,11 +12,11 @@ import { ProverError } from "../prover/prover-error.ts";
 import { filesOf, type RegisteredCircuit } from "../prover/registered-circuit.ts";
 import type { CircuitDemand } from "./circuit-demand.ts";
 import {
+  type EvictionTimeouts,
   evictionsFor,
   type Holder,
   hasHadTurn,
   isIdle,
-  type EvictionTimeouts,
   type Shortage,
   type Usage,
 } from "./circuit-eviction.ts";

@@ -20,7 +20,7 @@ import {
 } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { z } from "zod";
+import * as z from "zod";
 import { flush } from "../../process/files/flush.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { encodeBody } from "../../src/client/encode.ts";

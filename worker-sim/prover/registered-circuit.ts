@@ -2,7 +2,7 @@
 
 import { symlink } from "node:fs/promises";
 import { basename } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import { identifier } from "../../src/api/fields.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { elementNames } from "../../src/proofs/signal-input.ts";

@@ -1,7 +1,7 @@
 // Converts the input of a lease to the input of the circuit's witness calculator. All numbers are checked first, because snarkjs
 // reduces numbers above the field's order without an error.
 
-import { z } from "zod";
+import * as z from "zod";
 import type { Sealed } from "../../src/api/sealed.ts";
 import { taskContext } from "../../src/proofs/context.ts";
 import { parseDecimal } from "../../src/proofs/field.ts";

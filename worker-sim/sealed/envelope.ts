@@ -4,7 +4,7 @@
  * guess.
  */
 import { isDeepStrictEqual } from "node:util";
-import { z } from "zod";
+import * as z from "zod";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { recipient, type Sealed } from "../../src/api/sealed.ts";
 import { decryptText, type Identities, isRecipient } from "../../src/client/age.ts";

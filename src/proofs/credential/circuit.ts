@@ -2,7 +2,7 @@
 // proved". Holder, value and signature stay secret; the nullifier is one for each holder and scope.
 
 import { poseidon4 } from "poseidon-lite/poseidon4";
-import { z } from "zod";
+import * as z from "zod";
 import { type Coordinates, pointOf, SUBGROUP_ORDER, verifies } from "../baby-jubjub.ts";
 import { decimalBelow, fieldElement, u64 } from "../elements.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";

@@ -1,6 +1,6 @@
 // The input of the merkle circuit. A leaf is any value of up to 32 bytes.
 
-import { z } from "zod";
+import * as z from "zod";
 
 const LEAVES_MAX = 1000;
 

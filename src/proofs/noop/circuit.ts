@@ -1,7 +1,7 @@
 // A circuit with an empty proof, for benchmarks of submission, lease and commit without proving. It exists only if BENCH is set,
 // because any worker can complete its tasks.
 
-import { z } from "zod";
+import * as z from "zod";
 import type { Circuit } from "../circuit.ts";
 import { taskContext } from "../context.ts";
 import { difference } from "../expected.ts";

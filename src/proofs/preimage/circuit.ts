@@ -1,7 +1,7 @@
 // The preimage circuit: "two numbers with this Poseidon hash are known". Its proofs are
 // the fastest, so load tests use it.
 
-import { z } from "zod";
+import * as z from "zod";
 import { fieldElement } from "../elements.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { poseidon } from "../poseidon/poseidon.ts";

@@ -1,6 +1,6 @@
 // The range circuit: "the number in this commitment lies between lo and hi".
 
-import { z } from "zod";
+import * as z from "zod";
 import { fieldElement, u64 } from "../elements.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";
 import { poseidon } from "../poseidon/poseidon.ts";

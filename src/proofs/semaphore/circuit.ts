@@ -5,7 +5,7 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
-import { z } from "zod";
+import * as z from "zod";
 import { identityCommitment, SUBGROUP_ORDER } from "../baby-jubjub.ts";
 import { decimalBelow, fieldElement } from "../elements.ts";
 import { bytesToField, ELEMENT_BYTES, fieldToHex } from "../field.ts";

@@ -1,6 +1,6 @@
 // Schemas that the definitions and tasks of all systems share.
 
-import { z } from "zod";
+import * as z from "zod";
 import type { CanonicalInput, Json } from "../circuit.ts";
 import { ExactNumber } from "../exact-numbers.ts";
 

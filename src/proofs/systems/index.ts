@@ -1,6 +1,6 @@
 // The registry of proof systems.
 
-import { z } from "zod";
+import * as z from "zod";
 import type { SystemName } from "./catalog.ts";
 import { circuitSystem } from "./circom/system.ts";
 import { external } from "./external/system.ts";

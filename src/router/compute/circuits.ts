@@ -4,7 +4,7 @@
  * still takes tasks is checked when a submission is applied.
  */
 
-import { z } from "zod";
+import * as z from "zod";
 import { identifier } from "../../api/fields.ts";
 import { problem, type Result } from "../../api/problem.ts";
 import { sealed } from "../../api/sealed.ts";

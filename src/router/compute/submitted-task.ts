@@ -1,5 +1,5 @@
 /** Validates one task of a request: the body of a single submission, or an item of a batch. */
-import { z } from "zod";
+import * as z from "zod";
 import type { FieldError, Problem, Result } from "../../api/problem.ts";
 import { type OptionName, TASK_OPTIONS } from "../../api/task-options.ts";
 import {

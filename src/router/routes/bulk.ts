@@ -121,7 +121,7 @@ export const bulkRoutes: readonly Route[] = [
     summary: "Cancel, retry or delete all tasks that match a filter",
     description:
       "`cancel` applies to open tasks, `retry` to failed, canceled, expired and scheduled tasks, and `delete` to finished tasks. Tasks that belong to other tokens are skipped unless you have the operator role. For `cancel`, `warnings` reports how many dependent tasks fail as a result.\n\n" +
-      `One request changes at most ${BULK_TASKS_MAX.toLocaleString("en")} tasks, so repeat it until \`remaining\` is 0. Each request first counts all matches, and returns 413 if that takes more than ${SEARCH_MS.whole / 1_000} seconds. To process one batch at a time instead, send \`cursor\`, and continue with each \`next_cursor\` until there is none.`,
+      `One request changes at most ${BULK_TASKS_MAX} tasks, so repeat it until \`remaining\` is 0. Each request first counts all matches, and returns 413 if that takes more than ${SEARCH_MS.whole / 1_000} seconds. To process one batch at a time instead, send \`cursor\`, and continue with each \`next_cursor\` until there is none.`,
     body: bulkRequest,
     // A condition or safeguard that was meant to have a value would select more tasks.
     refusesNull: true,

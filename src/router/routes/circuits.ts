@@ -1,6 +1,6 @@
 /** The available circuits, registration of circuits, and verification of proofs that belong to no task. */
 
-import { z } from "zod";
+import * as z from "zod";
 import {
   type BuiltInCircuit,
   circuitAnswer,

@@ -1,5 +1,5 @@
 /** Service information, health, status, metrics, and fault injection for local clusters. */
-import { z } from "zod";
+import * as z from "zod";
 import { alive, fault, faultAnswer, health, readiness, service, session, status } from "../../api/cluster.ts";
 import { overview } from "../../api/overview.ts";
 import { type Problem, problem, type Reply, type Result } from "../../api/problem.ts";

@@ -1,6 +1,6 @@
 /** Exports the data of a cluster as JSON lines, and imports it into an empty cluster. */
 
-import { z } from "zod";
+import * as z from "zod";
 import {
   backupReport,
   exportLine,

@@ -1,6 +1,6 @@
 /** Uploads and downloads. The router passes bytes on as they come, and never holds a part in memory. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { FILE_BYTES_MAX } from "../../api/constants.ts";
 import { fileAnnouncement, fileCheck, fileId, fileUpload, partStored } from "../../api/files.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";

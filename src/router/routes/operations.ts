@@ -1,5 +1,5 @@
 /** Operations: idempotent commands with an id that the client chooses. */
-import { z } from "zod";
+import * as z from "zod";
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
 import {
   operationAnswer,

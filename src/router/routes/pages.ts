@@ -1,5 +1,5 @@
 /** The OpenAPI document, a page that shows it, and the dashboard. The pages load nothing from other hosts. */
-import { z } from "zod";
+import * as z from "zod";
 import { problem } from "../../api/problem.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import { openApi } from "../openapi.ts";

@@ -1,6 +1,6 @@
 /** Puts the files of a backup into the store, and removes those that the cluster does not use. */
 
-import { z } from "zod";
+import * as z from "zod";
 import {
   PART_BYTES_MAX,
   type PartOutcome,

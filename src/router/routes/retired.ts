@@ -1,5 +1,5 @@
 /** Erases the objects that a cluster has left behind when `CLUSTER_ID` was changed. */
-import { z } from "zod";
+import * as z from "zod";
 import { problem } from "../../api/problem.ts";
 import { replicaNames } from "../../config/configuration.ts";
 import { CLUSTER_ID } from "../../config/variables.ts";

@@ -1,6 +1,6 @@
 /** Submission of tasks, one at a time or in batches. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { identifier } from "../../api/fields.ts";
 import {
   type Problem,

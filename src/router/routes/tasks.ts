@@ -1,6 +1,6 @@
 /** Reading, cancelling, retrying and deleting single tasks. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { endedStatuses } from "../../api/constants.ts";
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
 import { problem, type Result } from "../../api/problem.ts";

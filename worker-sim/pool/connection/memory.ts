@@ -2,7 +2,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { constants, mkdir, open, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { z } from "zod";
+import * as z from "zod";
 import type { PoolLog } from "../log.ts";
 
 const BYTES_MAX = 64 * 1_024;

@@ -1,6 +1,6 @@
 /** A Noir program as `nargo compile` writes it into the folder `target`. */
 import { readFile } from "node:fs/promises";
-import { z } from "zod";
+import * as z from "zod";
 import { parseJson } from "../../../src/api/json-file.ts";
 import { abi } from "../../../src/proofs/systems/noir/abi.ts";
 import { BadFile } from "../binary-files.ts";

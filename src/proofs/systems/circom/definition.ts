@@ -1,6 +1,6 @@
 // What an operator registers for a circuit: its verifying key, and where each public signal comes from.
 
-import { z } from "zod";
+import * as z from "zod";
 import { curveNamed } from "../../curves/index.ts";
 import { decimalBelow } from "../../elements.ts";
 import { Malformed } from "../../malformed.ts";

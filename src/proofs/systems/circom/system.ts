@@ -1,6 +1,6 @@
 // The proof system of a protocol whose circuits have a verifying key and named public signals.
 
-import { z } from "zod";
+import * as z from "zod";
 import { Malformed } from "../../malformed.ts";
 import type { ProofSystem, ProverOutput } from "../system.ts";
 import { checkSignals, definitionOf, type KeyedDefinition, type KeyedSchema, orIssue } from "./definition.ts";

@@ -1,6 +1,6 @@
 // Results that Troika stores and does not verify: receipts of STARKs, proofs of other systems, witnesses. The proof is a file.
 
-import { z } from "zod";
+import * as z from "zod";
 import { Malformed } from "../../malformed.ts";
 import { inOneStep } from "../../steps.ts";
 import { commonFields, inputObject } from "../fields.ts";

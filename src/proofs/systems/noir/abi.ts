@@ -1,7 +1,7 @@
 // The ABI of a Noir program: the types of the parameters of `main` and of its return value. Each value is a list of words, and the
 // public inputs of a proof are the words of the public parameters in their order, then those of the return value.
 
-import { z } from "zod";
+import * as z from "zod";
 import { isNestedUpTo } from "../fields.ts";
 
 /** The length of an ABI is limited, because pools read the ABIs of all circuits in one list. */

@@ -1,7 +1,7 @@
 // Programs of Noir, proved with UltraHonk on BN254 by Aztec's bb. The setup is the public Ignition ceremony, so a circuit has no
 // setup of its own. The ABI gives the statement, and bb's own WebAssembly verifies.
 
-import { z } from "zod";
+import * as z from "zod";
 import { byteCount } from "../../byte-count.ts";
 import { FIELD_ORDER, parseDecimal } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";

@@ -4,7 +4,7 @@
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
-import { z } from "zod";
+import * as z from "zod";
 import { bytesToField } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import type { Steps } from "../../steps.ts";

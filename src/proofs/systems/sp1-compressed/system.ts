@@ -4,7 +4,7 @@
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { z } from "zod";
+import * as z from "zod";
 import { Malformed } from "../../malformed.ts";
 import { inOneStep } from "../../steps.ts";
 import { commonFields } from "../fields.ts";

@@ -7,7 +7,7 @@
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { z } from "zod";
+import * as z from "zod";
 import { bytesToField, FIELD_ORDER } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import type { Steps } from "../../steps.ts";

@@ -1,6 +1,6 @@
 // What the proof systems of zkVMs share. Their verifying keys are constants of this build, and a definition names a program.
 
-import { z } from "zod";
+import * as z from "zod";
 import type { CanonicalInput } from "../../circuit.ts";
 import { difference } from "../../expected.ts";
 import { Malformed } from "../../malformed.ts";
