@@ -16,6 +16,9 @@ function remedyFor(program: string, reason: string, field: string): string {
     return `Give "${field}" the program and each argument as strings of their own, because no shell splits them`;
   if (reason.includes("EACCES")) return `Allow it with \`chmod +x ${program}\``;
   if (reason === HAS_CRLF) return "Save it with LF line endings";
+  if (reason.includes("ETXTBSY")) return "Wait until its file has been written";
+  if (/ENOMEM|EAGAIN|E[MN]FILE/.test(reason))
+    return "Check this machine's memory and its limits on processes and open files";
   return `Correct "${field}" in the PROVERS_FILE of the pool`;
 }
 

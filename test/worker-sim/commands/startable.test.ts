@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { obstacleTo } from "../../../worker-sim/commands/startable.ts";
+import { notStarted, obstacleTo } from "../../../worker-sim/commands/startable.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika startable "));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -29,4 +29,14 @@ test("a missing program and a directory cannot be started", async () => {
     "ENOENT",
     "EISDIR",
   ]);
+});
+
+test.each([
+  ["ENOENT", 'Correct "prove"'],
+  ["ETXTBSY", "Wait until"],
+  ["ENOMEM", "Check this machine's memory"],
+  ["EAGAIN", "limits on processes"],
+  ["EMFILE", "open files"],
+])("the advice for %s addresses its cause", (code, advice) => {
+  expect(notStarted("prover", `spawn ${code}`, "prove")).toContain(advice);
 });
