@@ -155,7 +155,7 @@ test.each([
 test("a program and its children run with the requested niceness", async () => {
   const guarded = startGuarded(program({ nice: 7 }));
   await up(guarded.stdout);
-  for (const { pid } of marked()) expect(getPriority(pid)).toBe(7);
+  for (const { pid } of marked()) expect(getPriority(pid)).toBe(Math.max(7, getPriority()));
   await guarded.end();
 });
 

@@ -270,14 +270,12 @@ describe.concurrent("operators", () => {
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
     await machine.proves();
     expect(machine.filesWith(secret)).toHaveLength(1);
-    await Promise.all([
-      machine.stop("SIGINT"),
-      // Signals within a second count as one.
-      machine
-        .logs(" draining ")
-        .then(() => sleep(1_100))
-        .then(() => machine.stop("SIGINT")),
-    ]);
+    // Under npm, the first Ctrl-C arrives twice. The next one counts once a second has passed.
+    const first = machine.stop("SIGINT");
+    await machine.logs(" draining ");
+    const forwarded = machine.stop("SIGINT");
+    await sleep(1_100);
+    await Promise.all([first, forwarded, machine.stop("SIGINT")]);
     expect(machine.filesWith(secret)).toEqual([]);
     machine.reset();
     await killAfterProof(machine.start());
