@@ -20,7 +20,7 @@ export type Architecture = keyof typeof ARCHITECTURES;
 
 /** The patterns are narrow, because the guides create keys and tokens in a clone. */
 const OWN_FILES = [
-  "{package.json,LICENSE,README.md,CHANGELOG.md}",
+  "{package.json,LICENSE,README.md,CHANGELOG.md,CONTRIBUTING.md,SECURITY.md}",
   "cli/{troika,select-node}.js",
   "deploy/**/*.{service,timer,toml,yml,yaml}",
   "deploy/{grafana.json,pool.env,backup/backup.env}",

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, globSync, readFileSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import manifest from "../../package.json" with { type: "json" };
 import { VERSION } from "../../src/config/version.ts";
 import { buildArchive } from "../support/archive.ts";
 import { freePort } from "../support/ports.ts";
@@ -44,6 +45,14 @@ test("the archive contains two launchers and one directory, and changes no exist
     "GNU GENERAL PUBLIC LICENSE",
   ])
     expect(notices).toContain(text);
+});
+
+test("the archive and the npm package include the top-level pages that the manual links to", () => {
+  const pages = globSync("*.md", { cwd: join(import.meta.dirname, "../..") }).sort();
+  expect(pages).toContain("SECURITY.md");
+  expect(globSync("*.md", { cwd: installation }).sort()).toEqual(pages);
+  // npm always includes the README.
+  expect([...manifest.files, "README.md"]).toEqual(expect.arrayContaining(pages));
 });
 
 test.each([
