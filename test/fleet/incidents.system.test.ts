@@ -276,6 +276,7 @@ describe.concurrent("operators", () => {
     const forwarded = machine.stop("SIGINT");
     await sleep(1_100);
     await Promise.all([first, forwarded, machine.stop("SIGINT")]);
+    await machine.logs("stopped by a second signal");
     expect(machine.filesWith(secret)).toEqual([]);
     machine.reset();
     await killAfterProof(machine.start());

@@ -42,7 +42,11 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
   );
   const pool = await createPoolGroup({ configuration, client, metrics, log, env });
   const onHangup = outlivesTerminal() ? () => log("SIGHUP ignored") : undefined;
-  listenForStop(undefined, () => process.exit(1), onHangup).signal.addEventListener("abort", pool.drain);
+  const stopNow = (): never => {
+    log("stopped by a second signal");
+    process.exit(1);
+  };
+  listenForStop(undefined, stopNow, onHangup).signal.addEventListener("abort", pool.drain);
   // Writes fail after the terminal has closed, and that must not crash the pool.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   log("started", { urls: urls.join(","), threads, pid: process.pid });
