@@ -84,10 +84,13 @@ token(released, "later", "viewer");
 await expectStatuses(current, [...plain, ...newer], [200, 200, 401, 401]);
 console.log("After the released command has dropped their fields, today's router refuses them too.");
 
+/** Since 0.9.0, Prometheus needs only a viewer's token, even with separate tenants. */
+const ALLOWED_SINCE = "viewer GET /metrics";
+
 for (const tenants of ["shared", "separate"]) {
-  const before = await refusals(released, tenants);
-  assert.deepEqual(await refusals(current, tenants), before);
+  const expected = (await refusals(released, tenants)).filter((request) => request !== ALLOWED_SINCE);
+  assert.deepEqual(await refusals(current, tenants), expected);
   console.log(
-    `With ${tenants} tenants, both routers refuse the same ${before.length} pairs of role and route.`,
+    `With ${tenants} tenants, both routers refuse the same ${expected.length} pairs of role and route.`,
   );
 }
