@@ -13,7 +13,7 @@ import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
 import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";
 
-const RELEASE = "449dc14e";
+const RELEASE = "e76545b2";
 
 interface Case {
   readonly name: string;
