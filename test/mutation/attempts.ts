@@ -140,6 +140,8 @@ export async function unsound(killers: readonly Killer[]): Promise<readonly stri
       (test) => patternOf(title).test(test.title),
     );
     if (found.length === 0) complaints.push(`${file} has no test "${title}"`);
+    else if (found.some(({ status }) => status === "skipped"))
+      complaints.push(`"${title}" didn't run. To see what it needs, run: npx vitest run ${file}`);
     else if (found.some(({ status }) => status !== "passed")) complaints.push(`"${title}" fails by itself`);
   }
   const seeds = Math.max(0, ...killers.map((killer) => (killer.type === "simulator" ? killer.seeds : 0)));
