@@ -6,6 +6,7 @@ import { Problem, UsageProblem } from "../process/problem.ts";
 import { nearMiss } from "../src/config/near-miss.ts";
 import { VERSION } from "../src/config/version.ts";
 import { EXAMPLES } from "./commands/examples.ts";
+import { asProblem } from "./connection/errors.ts";
 import { releaseUploads } from "./connection/uploads.ts";
 
 type Definition = (command: Command) => void;
@@ -228,7 +229,7 @@ export async function run(program: Command, argv: readonly string[]): Promise<vo
   try {
     await program.parseAsync(verbFirst(program, argv), { from: "user" });
   } catch (error) {
-    if (!(error instanceof CommanderError)) throw error;
+    if (!(error instanceof CommanderError)) throw asProblem(error);
     if (error.exitCode === 0) return;
     if (error.code === "commander.help") throw new UsageProblem("A command is missing.");
     const called = program.commands.find((command) => command.name() === argv[0]);

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import { clientFor } from "../connection/target.ts";
 import { print } from "../terminal/output.ts";
 
 const EVENTS_PAGE = 1_000;
@@ -27,12 +27,12 @@ async function showEvents({ after, follow, system, json, ...target }: EventsFlag
     const followed = async (): Promise<void> => {
       for await (const { id = "", text } of client.events.stream(options)) show(id, text);
     };
-    await orProblem("The events cannot be followed", followed());
+    await followed();
     return;
   }
   for (let seq = after; ; ) {
     const page = client.events.list({ after: seq, limit: EVENTS_PAGE });
-    const { events } = await orProblem("The events cannot be read", page);
+    const { events } = await page;
     for (const event of events) show(String(++seq), JSON.stringify(event));
     if (events.length < EVENTS_PAGE) return;
   }

@@ -5,7 +5,7 @@ import type { ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, explained, orProblem } from "../connection/target.ts";
+import { clientFor, explained } from "../connection/target.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 import { megabytes } from "../terminal/progress.ts";
 
@@ -24,8 +24,7 @@ function keptBy({ task_count, tasks, circuits, holds, kept_until }: ListedFile):
 async function listFiles(flags: TargetFlags): Promise<void> {
   const { files } = clientFor(flags);
   const items: ListedFile[] = [];
-  for await (const page of pagesOf((from) => orProblem("The files cannot be listed", files.list(from))))
-    items.push(...page.items);
+  for await (const page of pagesOf((from) => files.list(from))) items.push(...page.items);
   if (flags.json) return printJson({ items });
   if (items.length === 0) return print("This token has no files.");
   const owned = items.some(({ owner }) => owner !== undefined);

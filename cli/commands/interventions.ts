@@ -4,7 +4,7 @@ import { UsageProblem } from "../../process/problem.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import { clientFor } from "../connection/target.ts";
 import { changeAll } from "../tasks/change-all.ts";
 import { wholeId } from "../tasks/task-id.ts";
 import { print, printJson } from "../terminal/output.ts";
@@ -45,19 +45,13 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   const client = clientFor(flags);
   if (id !== undefined) {
     const task_id = await wholeId(client, id);
-    const changed = await orProblem<unknown>(
-      `Task ${task_id} cannot be ${DONE[action]}`,
-      client.tasks[action](task_id),
-    );
+    const changed = await client.tasks[action](task_id);
     return json
       ? printJson(changed ?? { task_id, deleted: true })
       : print(`Task ${task_id} is ${DONE[action]}.`);
   }
   const request = { action, filter, dry_run, expected_count };
-  const done = await orProblem(
-    `The tasks cannot be ${DONE[action]}`,
-    withProgress("Changing tasks", (report) => changeAll(client, request, report)),
-  );
+  const done = await withProgress("Changing tasks", (report) => changeAll(client, request, report));
   if (json) return printJson(done);
   const outcome = dry_run ? "none changed in this dry run" : `${done.changed} ${DONE[action]}`;
   print(`${done.matched} matched, ${outcome}, ${done.skipped} skipped.`);

@@ -3,7 +3,7 @@
 import { type Command, Option } from "commander";
 import { Problem } from "../../process/problem.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import { clientFor } from "../connection/target.ts";
 import { saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
 import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
@@ -17,11 +17,11 @@ interface ProofFlags extends TargetFlags, IdentityFlag {
 async function showProof(id: string, flags: ProofFlags): Promise<void> {
   const client = clientFor(flags);
   const task_id = await wholeId(client, id);
-  const task = await orProblem(`Task ${task_id} cannot be read`, client.tasks.get(task_id));
+  const task = await client.tasks.get(task_id);
   if (task.proof === undefined) throw new Problem(`Task ${task_id} is ${task.status} and has no proof.`);
   if (flags.calldata) {
     const answer = client.tasks.proof(task_id, { file: "calldata" });
-    const calldata = String(await orProblem(`Task ${task_id} has no calldata`, answer)).trimEnd();
+    const calldata = String(await answer).trimEnd();
     return flags.json ? printJson({ task_id, calldata }) : print(calldata);
   }
   if (task.verified === false) warn("This result is not verified: its system is external.");

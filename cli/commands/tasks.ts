@@ -6,7 +6,7 @@ import { headline } from "../../src/api/headline.ts";
 import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import { clientFor } from "../connection/target.ts";
 import { errorWithCause } from "../tasks/task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
 import { relativesOf, relativesReader, treeRows } from "../tasks/task-tree.ts";
@@ -54,10 +54,11 @@ function withLines(cells: readonly string[], text: string): readonly (readonly s
 async function showTask(id: string, flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
   const task_id = await wholeId(client, id);
-  const [task, attempts, relatives] = await orProblem(
-    `Task ${task_id} cannot be shown`,
-    Promise.all([client.tasks.get(task_id), client.tasks.attempts(task_id), relativesOf(client, task_id)]),
-  );
+  const [task, attempts, relatives] = await Promise.all([
+    client.tasks.get(task_id),
+    client.tasks.attempts(task_id),
+    relativesOf(client, task_id),
+  ]);
   const { parents = [], children = [] } = relatives ?? {};
   const family = parents.length + children.length === 0 ? {} : { parents, children };
   if (flags.json) return printJson({ ...task, attempts: attempts.items, ...family });
@@ -77,12 +78,9 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
     ),
   );
   if (parents.length + children.length > 0) {
-    const { read, names } = await orProblem("The pipeline cannot be shown", relativesReader(client, task_id));
+    const { read, names } = await relativesReader(client, task_id);
     for (const direction of ["parents", "children"] as const) {
-      const rows = await orProblem(
-        `The ${direction} cannot be shown`,
-        treeRows(read, relatives, direction, names),
-      );
+      const rows = await treeRows(read, relatives, direction, names);
       if (rows.length > 0) console.log(`\n${table(rows)}`);
     }
   }
@@ -125,7 +123,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
     ...(circuit && { circuit }),
     ...(worker && { worker_id: worker }),
   };
-  const page = await orProblem("The tasks cannot be listed", newest(client, filter));
+  const page = await newest(client, filter);
   if (json) return printJson(page);
   const failed = page.items.some(({ error }) => error !== undefined);
   const owned = page.items.some(({ owner }) => owner !== undefined);

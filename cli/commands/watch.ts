@@ -10,7 +10,7 @@ import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
 import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
-import { clientFor, explained, orProblem, type Target } from "../connection/target.ts";
+import { clientFor, explained, type Target } from "../connection/target.ts";
 import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
@@ -98,7 +98,7 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
     );
   }
   for (;;) {
-    const task = await orProblem(`Task ${task_id} cannot be watched`, taskOrOutage(client, task_id));
+    const task = await taskOrOutage(client, task_id);
     if (task instanceof ClientError) {
       show("unknown", explained(task));
       endIfLate(`cannot be watched, because ${explained(task)} (${task.code})`);

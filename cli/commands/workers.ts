@@ -5,14 +5,12 @@ import { pagesOf } from "../../src/client/pages.ts";
 import { byPool } from "../../src/state-machine/pools.ts";
 import { workerTable } from "../cluster/worker-table.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import { clientFor } from "../connection/target.ts";
 import { print, printJson } from "../terminal/output.ts";
 
 async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
   const workers: WorkerView[] = [];
-  const pages = pagesOf((from) =>
-    orProblem("The workers cannot be listed", client.workers.list({ limit: 500, ...from })),
-  );
+  const pages = pagesOf((from) => client.workers.list({ limit: 500, ...from }));
   for await (const { items } of pages) workers.push(...items);
   return workers;
 }
@@ -24,7 +22,7 @@ async function showWorkers(worker_id: string | undefined, { json, ...target }: T
   // A pool that proves only with commands has no worker of its own id.
   const pool = byPool(items).get(worker_id);
   if (json && pool?.every((worker) => worker.worker_id !== worker_id)) return printJson({ items: pool });
-  const worker = () => orProblem(`Worker ${worker_id} cannot be shown`, client.workers.get(worker_id));
+  const worker = () => client.workers.get(worker_id);
   if (json) printJson(await worker());
   else console.log(workerTable(pool ?? [await worker()]));
 }
@@ -37,7 +35,7 @@ export function drainCommand(command: Command): void {
   withTarget(command)
     .argument("<worker>", "ID of the worker")
     .action(async (worker_id: string, flags: TargetFlags) => {
-      await orProblem(`Worker ${worker_id} cannot be drained`, clientFor(flags).workers.drain(worker_id));
+      await clientFor(flags).workers.drain(worker_id);
       if (flags.json) printJson({ worker_id, draining: true });
       else print(`${worker_id} finishes its tasks and gets no new ones.`);
     });

@@ -1,16 +1,15 @@
 /** The coordinator that a command uses: `--url`, `TROIKA_URL`, or else the running local cluster. */
 
 import { addresses } from "../../process/addresses.ts";
-import { Problem } from "../../process/problem.ts";
-import { type Client, ClientError, type ClientOptions, createClient } from "../../src/client/index.ts";
+import { type Client, type ClientOptions, createClient } from "../../src/client/index.ts";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
-import { printable } from "../../src/telemetry/printable.ts";
 import { tokenFile } from "../../worker-sim/pool/token-file.ts";
 import { stateRootOf } from "../system/directories.ts";
-import { installationOf } from "../system/paths.ts";
 import { warn } from "../terminal/output.ts";
 import type { ClusterChoice } from "./flags.ts";
 import { requireRunning } from "./running.ts";
+
+export { explained, orProblem } from "./errors.ts";
 
 export interface Target extends ClusterChoice {
   readonly url: string | undefined;
@@ -42,17 +41,6 @@ async function printWarnings(response: Response): Promise<void> {
     .catch(() => undefined);
   const { warnings } = (body ?? {}) as { readonly warnings?: unknown };
   for (const text of Array.isArray(warnings) ? warnings.map(String) : []) warnOnce(text);
-}
-
-/** The message of the client's error, with what the user of a command can do about it. */
-export function explained({ code, message }: ClientError): string {
-  if (code !== "unauthorized") return printable(message);
-  if (installationOf(process.env.TROIKA_TOKEN_FILE) !== undefined)
-    return `${printable(message)}: root's token may work only at this host's address. If it was revoked, run \`sudo troika hosts install\``;
-  const variable = ["TROIKA_TOKEN_FILE", "TROIKA_TOKEN"].find((name) => process.env[name]);
-  return variable
-    ? `${printable(message)}: check ${variable}`
-    : "the cluster needs a token: set TROIKA_TOKEN";
 }
 
 /** Each token file is opened once, because it may be a pipe. */
@@ -89,16 +77,4 @@ export function clientOptions(target: Target, retry_for_ms?: number): ClientOpti
 
 export function clientFor(target: Target, retry_for_ms?: number): Client {
   return createClient(clientOptions(target, retry_for_ms));
-}
-
-/** Turns an error of the client or of the file system into the error message of a command. */
-export async function orProblem<Result>(what: string, call: Promise<Result>): Promise<Result> {
-  try {
-    return await call;
-  } catch (error) {
-    if (error instanceof Error && "syscall" in error) throw new Problem(`${what}: ${error.message}.`);
-    if (!(error instanceof ClientError)) throw error;
-    const id = error.request_id === undefined ? "" : `, request ${error.request_id}`;
-    throw new Problem(`${what}: ${explained(error)} (${error.code}${id}).`);
-  }
 }

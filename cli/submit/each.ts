@@ -394,7 +394,7 @@ function cancelAdvice({ circuit, tag: [tag] = [] }: EachOptions): string {
 export async function submitEach(options: EachOptions): Promise<void> {
   const { each, file, asFile, out, wait, timeout_ms } = options;
   const client = clientFor(options);
-  const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
+  const circuit = await client.circuits.get(options.circuit);
   requireFits(options, circuit);
   const results = out === undefined ? undefined : new ResultFolder(out);
   const sealing = await sealingOf(options, circuit);

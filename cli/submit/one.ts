@@ -1,6 +1,6 @@
 import type { Submission } from "../../src/api/tasks.ts";
 import type { Client } from "../../src/client/index.ts";
-import { clientFor, orProblem, type Target } from "../connection/target.ts";
+import { clientFor, type Target } from "../connection/target.ts";
 import { uploadAll } from "../connection/transfers.ts";
 import { checkArgument } from "./bare-input.ts";
 import { examineInputFile } from "./input-file.ts";
@@ -15,7 +15,7 @@ export interface InputOptions extends Target, TaskFlags, SealFlags {
 
 /** @param given the input that `options.input` stands for */
 export async function submitInput(client: Client, given: object, options: InputOptions): Promise<Submission> {
-  const circuit = await orProblem("The circuit cannot be read", client.circuits.get(options.circuit));
+  const circuit = await client.circuits.get(options.circuit);
   checkArgument(given, circuit);
   const sealing = await sealingOf(options, circuit);
   const request = requestBody(given, {
@@ -27,6 +27,6 @@ export async function submitInput(client: Client, given: object, options: InputO
     client: clientFor(options),
     upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options), paths),
   });
-  const body = await orProblem("The task was not accepted", request);
-  return orProblem("The task was not accepted", client.tasks.submit(circuit.name, body));
+  const body = await request;
+  return client.tasks.submit(circuit.name, body);
 }

@@ -6,7 +6,6 @@ import { type Client, ClientError } from "../../src/client/index.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
 import type { ProofJob } from "../../worker-sim/prover/witness.ts";
-import { orProblem } from "../connection/target.ts";
 
 async function recordOf(client: Client, task_id: string): Promise<TaskRecord> {
   try {
@@ -28,7 +27,7 @@ export async function storedJob(
   client: Client,
   task_id: string,
 ): Promise<ProofJob & Pick<TaskRecord, "expected_values">> {
-  const task = await orProblem(`The input of ${task_id} cannot be read`, recordOf(client, task_id));
+  const task = await recordOf(client, task_id);
   const { circuit, context, public_inputs, files, sealed_to, max_runtime_ms } = task;
   if (task.input == null)
     throw new Problem(`The input of ${task_id} was erased when the task was completed.`);

@@ -2,7 +2,6 @@
 import { Problem } from "../../process/problem.ts";
 import type { Client } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { orProblem } from "../connection/target.ts";
 
 export const TASK_ARGUMENT = "the task's ID, its short ID, or any unique part of the ID";
 const WHOLE_LENGTH = 36;
@@ -30,7 +29,7 @@ export async function wholeId(client: Client, id: string): Promise<string> {
   let cursor: string | undefined;
   do {
     const query = { id, limit: SHOWN_MAX, ...(cursor === undefined ? {} : { cursor }) };
-    const page = await orProblem(`Task ${id} cannot be found`, client.tasks.list(query));
+    const page = await client.tasks.list(query);
     found.push(...page.items.map(({ task_id }) => task_id).filter(fits));
     cursor = page.next_cursor;
   } while (cursor !== undefined && found.length < 2);

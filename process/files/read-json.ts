@@ -1,12 +1,14 @@
 import { readFileSync } from "node:fs";
 import { decodeText, parseJson } from "../../src/api/json-file.ts";
 import { Problem } from "../problem.ts";
+import { sentence } from "../sentence.ts";
+import { describeError } from "../system-error.ts";
 
 function read<Content>(file: string, decode: (bytes: Uint8Array) => Content): Content {
   try {
     return decode(readFileSync(file));
   } catch (error) {
-    throw new Problem(`${file} cannot be read: ${error instanceof Error ? error.message : String(error)}.`);
+    throw new Problem(sentence(describeError(error, file)));
   }
 }
 

@@ -1,0 +1,77 @@
+/**
+ * Turns errors from the cluster and the operating system into the CLI's messages.
+ *
+ * The cluster reports what happened in words that suit any client. We add the command that helps, which we
+ * choose by the error's code and never by its text.
+ */
+import { commandLine } from "../../process/installation.ts";
+import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError, isSystemError } from "../../process/system-error.ts";
+import { ClientError } from "../../src/client/errors.ts";
+import { printable } from "../../src/telemetry/printable.ts";
+import { installationOf } from "../system/paths.ts";
+
+const run = (words: string, purpose: string): string => `Run \`${commandLine(words)}\` to ${purpose}`;
+
+function tokenVariable(): string | undefined {
+  return ["TROIKA_TOKEN_FILE", "TROIKA_TOKEN"].find((name) => process.env[name]);
+}
+
+function adviceFor(code: ClientError["code"]): string | undefined {
+  switch (code) {
+    case "unauthorized":
+      return installationOf(process.env.TROIKA_TOKEN_FILE) === undefined
+        ? `Check ${tokenVariable()}`
+        : "On an installed host, root's token may work only at this host's address. If it was revoked, run `sudo troika hosts install`";
+    case "role-not-allowed":
+      return `Set ${tokenVariable() ?? "TROIKA_TOKEN"} to use a different token`;
+    case "circuit-unknown":
+      return run("circuits", "list the circuits");
+    case "task-not-found":
+      return run("tasks", "list the newest tasks");
+    case "worker-unknown":
+      return run("workers", "list the workers");
+    case "file-not-found":
+      return run("files", "list the files");
+    case "token-unknown":
+      return run("token --list", "list the tokens");
+    case "replica-unknown":
+    case "member-unknown":
+      return run("cluster", "list the replicas");
+    default:
+      return undefined;
+  }
+}
+
+/** Returns the error's message and our advice, without a final period, for use in a longer message. */
+export function explained({ code, message }: ClientError): string {
+  if (code === "unauthorized" && tokenVariable() === undefined)
+    return "the cluster needs a token: set TROIKA_TOKEN";
+  const fact = printable(message).replace(/\.$/, "");
+  const advice = adviceFor(code);
+  return advice === undefined ? fact : `${fact}${fact.endsWith("?") ? "" : "."} ${advice}`;
+}
+
+/**
+ * Converts an error from the client or the operating system to a {@link Problem}. Other errors are returned unchanged.
+ *
+ * @param outcome A sentence to print after the error, such as "Nothing was deployed".
+ */
+export function asProblem(error: unknown, outcome?: string): unknown {
+  const after = outcome === undefined ? "" : `\n${sentence(outcome)}`;
+  if (isSystemError(error)) return new Problem(`${sentence(describeError(error))}${after}`);
+  if (!(error instanceof ClientError)) return error;
+  // The request ID is for searching the cluster's log, which only helps if the cluster is at fault.
+  const request = error.status >= 500 && error.request_id ? `, request ${error.request_id}` : "";
+  return new Problem(`${sentence(explained(error))} (${error.code}${request})${after}`);
+}
+
+/** Tells the user what state a failed call has left things in. If that is obvious, just let the error propagate. */
+export async function orProblem<Result>(outcome: string, call: Promise<Result>): Promise<Result> {
+  try {
+    return await call;
+  } catch (error) {
+    throw asProblem(error, outcome);
+  }
+}
