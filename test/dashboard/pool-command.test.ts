@@ -10,14 +10,14 @@ const hosts = [1, 2, 3].map((nth) =>
 
 test("on hosts with a certificate of their own authority, it names this authority and all hosts", () => {
   expect(poolCommand("https://10.0.0.1:8443", hosts, true)).toEqual({
-    text: "TROIKA_TOKEN=… NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://10.0.0.1:8443,https://10.0.0.2:8443,https://10.0.0.3:8443 npm run troika -- pool",
+    text: "TROIKA_TOKEN=… NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://10.0.0.1:8443,https://10.0.0.2:8443,https://10.0.0.3:8443 troika pool",
     ownAuthority: true,
   });
 });
 
 test("if the page has another address than the hosts, for example that of a proxy, it names only this one", () => {
   expect(poolCommand("https://troika.example", hosts, false).text).toBe(
-    "NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://troika.example npm run troika -- pool",
+    "NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://troika.example troika pool",
   );
 });
 
@@ -25,7 +25,7 @@ test("on Cloudflare and on the own machine, it needs only the address", () => {
   const replicas = [replica(1), replica(2, { address: "REPLICA_2" }), absent(3, "replica-unreachable")];
   for (const url of ["https://troika.example", "http://localhost:8080"])
     expect(poolCommand(url, replicas, false)).toEqual({
-      text: `TROIKA_URL=${url} npm run troika -- pool`,
+      text: `TROIKA_URL=${url} troika pool`,
       ownAuthority: false,
     });
 });

@@ -29,5 +29,5 @@ export function poolCommand(
     ...(ownAuthority ? ["NODE_EXTRA_CA_CERTS=ca.pem"] : []),
     `TROIKA_URL=${urls.includes(page.origin) ? urls.join(",") : cluster}`,
   ];
-  return { text: `${variables.join(" ")} npm run troika -- pool`, ownAuthority };
+  return { text: `${variables.join(" ")} troika pool`, ownAuthority };
 }

@@ -11,13 +11,17 @@ export function Connect() {
   const { text, ownAuthority } = poolCommand(CLUSTER, overview.value?.replicas ?? [], needsToken);
   return (
     <div class="connect">
-      <p>Run this in a clone of Troika. It keeps running and proves one task per core at a time.</p>
+      <p>Run this on the proving machine to start a pool:</p>
       <Command text={text} what="the command" />
+      <p class="muted">
+        With the npm package, use <code>npx troika pool</code>. In a clone, use{" "}
+        <code>npm run troika -- pool</code>.
+      </p>
       {needsToken && <p>Replace … with a token that has the prover role.</p>}
       {ownAuthority && (
         <p>
-          Copy <code>ca.pem</code> from <code>hosts/authority</code> first: with it, the pool trusts the
-          certificates of the hosts.
+          First copy <code>ca.pem</code> from any host, so that the pool trusts the cluster. On an installed
+          host, it is in <code>/var/lib/troika/tls</code>.
         </p>
       )}
       {isLoopback(new URL(CLUSTER).hostname) && (

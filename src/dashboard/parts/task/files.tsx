@@ -36,7 +36,7 @@ export function Files({ task }: { readonly task: TaskView }) {
       {result?.file_id !== undefined && (
         <div class="downloads">
           <p class="muted">To download the result:</p>
-          <Command text={`npm run troika -- proof ${task.task_id} --out result`} what="the command" />
+          <Command text={`troika proof ${task.task_id} --out result`} what="the command" />
         </div>
       )}
     </Panel>
