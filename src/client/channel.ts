@@ -120,8 +120,9 @@ const warned = new Set<string>();
 /** Warns once for each address in this process. */
 function warnOfPlainHttp(urls: readonly string[]): void {
   for (const url of urls) {
-    const { protocol, hostname, host } = new URL(url);
-    if (protocol !== "http:" || isLoopback(hostname) || warned.has(host)) continue;
+    if (!/^http:/i.test(url)) continue;
+    const { hostname, host } = new URL(url);
+    if (isLoopback(hostname) || warned.has(host)) continue;
     warned.add(host);
     console.warn(
       `troika: the token is sent to http://${host} without encryption, so others on the network could read and use it; use an https address`,
@@ -157,7 +158,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
 
   function requestOf({ method, path, body, bytes, headers: more }: Call): Prepared {
     if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
-      throw notSent(`the address ${urls[0]} does not begin with http:// or https://`);
+      throw notSent(`the address ${urls[0]} must start with http:// or https://`);
     }
     // The error of `fetch` would quote the password.
     if (isNodeFetch(send) && urls.some((url) => /^\w+:\/\/[^/]*@/.test(url)))
@@ -195,7 +196,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     const timeout_ms = patienceOf(call, request);
     const giveUp = (): void => {
       if (call.timeout !== undefined && Date.now() >= call.timeout.at) overdue.add(call);
-      own.abort(new Error(`no answer within ${timeout_ms} ms`));
+      own.abort(new Error(`no response within ${timeout_ms} ms`));
     };
     const timer = is_watched ? undefined : setTimeout(giveUp, timeout_ms);
     const unwatch = moved.has(call)
@@ -221,7 +222,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       if (call.part?.failure !== undefined) throw call.part.failure.error;
       if (cause instanceof TypeError && cause.message.includes("Illegal invocation"))
         throw notSent(UNBOUND_FETCH);
-      return unreachable(shown(url), cause);
+      return unreachable(url, cause, shown(url));
     } finally {
       if (timer !== undefined) clearTimeout(timer);
       unwatch?.();

@@ -1,6 +1,9 @@
 /** The errors of the client. */
 import type { FieldError } from "../api/problem.ts";
 import type { ProblemCode } from "../api/problem-codes.ts";
+import { connectionFailure, reasonOf } from "./connection-errors.ts";
+
+export { reasonOf };
 
 export class ClientError extends Error {
   override readonly name = "ClientError";
@@ -42,44 +45,14 @@ export class ClientError extends Error {
   }
 }
 
-/** Codes of Node for a certificate that no known authority has signed. */
-const UNKNOWN_AUTHORITY: ReadonlySet<unknown> = new Set([
-  "DEPTH_ZERO_SELF_SIGNED_CERT",
-  "SELF_SIGNED_CERT_IN_CHAIN",
-  "UNABLE_TO_GET_ISSUER_CERT",
-  "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
-  "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
-]);
-const CONNECTION_ERRORS: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "the connection was refused",
-  ENOTFOUND: "there is no such name",
-};
-
-/**
- * Whether the server's certificate is from an unknown authority. A repeat cannot help, because a running process learns of
- * no new authority.
- */
+/** Whether the server's certificate is from an unknown CA. Retrying can't help, because Node loads CAs only at startup. */
 export function isUntrusted(error: unknown): boolean {
-  return UNKNOWN_AUTHORITY.has(connectionError(error).code);
+  return connectionFailure(error) === "unknown-ca";
 }
 
-function connectionError(error: unknown): { readonly code?: unknown; readonly message?: unknown } {
-  return ((error as Error | undefined)?.cause ?? {}) as { readonly code?: unknown };
-}
-
-/** Why `fetch` failed. Its own message is only "fetch failed": Node gives the reason in the cause. */
-export function reasonOf(error: unknown): string {
-  const { code, message } = connectionError(error);
-  if (UNKNOWN_AUTHORITY.has(code))
-    return "its certificate is from an unknown authority; set NODE_EXTRA_CA_CERTS to the file of this authority, for example ca.pem";
-  const known = CONNECTION_ERRORS[String(code)];
-  return known ?? String(message || code || (error instanceof Error ? error.message : error));
-}
-
-/** The error if there was no response from `url`. */
-export function unreachable(url: string, cause: unknown): ClientError {
-  const what = isUntrusted(cause) ? "is not trusted" : "does not answer";
-  const message = `${url} ${what}: ${reasonOf(cause)}`;
+/** The error if there was no response from `url`. The message refers to the address as `shown`. */
+export function unreachable(url: string, cause: unknown, shown = url): ClientError {
+  const message = `cannot reach ${shown}: ${reasonOf(cause, url)}`;
   return new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
 }
 
@@ -96,7 +69,7 @@ export function askedPause({ code, retry_after_ms }: ClientError): number | unde
 /** Whether a request that has failed with this error may have had its effect. */
 export function isUncertain({ code, status, cause }: ClientError): boolean {
   if (code === "unreachable")
-    return !(String(connectionError(cause).code) in CONNECTION_ERRORS || isUntrusted(cause));
+    return !["refused", "unknown-host", "unknown-ca"].includes(connectionFailure(cause) ?? "");
   return code === "commit-outcome-unknown" || (code === "unexpected-answer" && status >= 499);
 }
 

@@ -105,7 +105,7 @@ test("an error is printed as one sentence, with exit code 1 or 2", async () => {
     "Task not found",
   );
   const away = await troika(["cluster", "--url", "http://127.0.0.1:9"]);
-  expect([away.code, away.errors]).toEqual([1, expect.stringContaining("127.0.0.1:9 does not answer")]);
+  expect([away.code, away.errors]).toEqual([1, expect.stringContaining("reach http://127.0.0.1:9")]);
 });
 
 test("submit --timeout 1 does not try for the usual 15 s if the address does not answer", async () => {
@@ -118,7 +118,7 @@ test("submit --timeout 1 does not try for the usual 15 s if the address does not
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const away = await troika(["submit", "merkle", "{}", "--url", url, "--timeout", "1"]);
-  expect([away.code, away.errors]).toEqual([1, expect.stringContaining("does not answer")]);
+  expect([away.code, away.errors]).toEqual([1, expect.stringContaining("cannot reach")]);
   // The pauses begin at 0.1 s and double, so a second has room for five tries, and 15 s for ten.
   expect(tries).toBeLessThanOrEqual(5);
 });

@@ -20,7 +20,7 @@ async function watched(timeout_ms: number, ...answers: (typeof hangUp)[]) {
 
 test("watch outlasts an outage, and shows it once", async () => {
   const printed = await watched(60_000, hangUp, hangUp, completed);
-  expect(printed.match(/does not answer/g)).toHaveLength(1);
+  expect(printed.match(/cannot reach/g)).toHaveLength(1);
   expect(printed).toContain("by gpu, proof verified");
 });
 

@@ -168,12 +168,10 @@ describe("after an error, the client", () => {
     };
     // It is not repeated: this process would never trust the certificate.
     expect(await messageOf(`https://127.0.0.1:${port}`, 600_000)).toMatch(
-      /^URL is not trusted: its certificate is from an unknown authority; set NODE_EXTRA_CA_CERTS/,
+      /URL: .*unknown CA.*NODE_EXTRA_CA_CERTS/,
     );
-    expect(await messageOf("https://127.0.0.1:2")).toBe("URL does not answer: the connection was refused");
-    expect(await messageOf("https://troika.invalid")).toMatch(
-      /^URL does not answer: (there is no such name|getaddrinfo EAI_AGAIN)/,
-    );
+    expect(await messageOf("https://127.0.0.1:2")).toContain("URL: the connection was refused");
+    expect(await messageOf("https://troika.invalid")).toMatch(/URL: .*the host name/);
   });
 
   it("stops at once when the caller aborts the call", async () => {

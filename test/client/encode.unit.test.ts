@@ -15,7 +15,7 @@ test.each([
     /^(?!.*secret).*header authorization/,
   ],
   ["an address with a password", { url: "http://ann:secret@localhost" }, {}, /^(?!.*secret).*password/],
-  ["an address without a scheme", { url: "troika:8080" }, {}, /does not begin with http/],
+  ["an address without a scheme", { url: "troika:8080" }, {}, /must start with http/],
 ])("%s is an error of the caller, and is not retried", async (_, options, body, message) => {
   await expect(createClient(options).tasks.submit("mul", body)).rejects.toMatchObject({
     code: "invalid-request",
