@@ -2,9 +2,10 @@
 
 import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Agent, fetch as fetchWith, WebSocket } from "undici";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -13,7 +14,7 @@ import { LAUNCHER } from "../../process/installation.ts";
 import { listOf, processIds } from "../../process/proc.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { eventually } from "../cluster/harness.ts";
+import { event, eventually } from "../cluster/harness.ts";
 import { examplesOf } from "../docs/examples.ts";
 import { hashOfStored, sha256Of } from "../files/support.ts";
 import { directoryEndsWithUs, groupEndsWithUs, killGroup, undoneWithUs } from "../support/children.ts";
@@ -42,6 +43,27 @@ function start(name: string, command: string, args: readonly string[]): void {
   children.set(name, child);
 }
 
+async function serve(name: string): Promise<void> {
+  said.delete(name);
+  start(name, process.execPath, [...LAUNCHER, "serve", machineOf(root, name)]);
+  await eventually(`${name} serves`, async () => said.get(name)?.includes("serves clients"), 90_000);
+}
+
+async function stopHost(name: string): Promise<void> {
+  const child = children.get(name) as ChildProcess;
+  children.delete(name);
+  child.kill();
+  await once(child, "exit");
+}
+
+/** Sends one request through the guide's block, without retries. */
+async function send(path: string, body?: object) {
+  const headers = { authorization: `Bearer ${env.TROIKA_TOKEN}` };
+  const write = body && { method: "POST", body: JSON.stringify(body) };
+  const response = await fetchWith(urls.guide + path, { dispatcher, headers, ...write });
+  return { status: response.status, text: await response.text() };
+}
+
 function workerdOf(replica: string): number {
   const isIt = ([program = "", ...args]: readonly string[]) =>
     program.endsWith("workerd") && args.some((word) => word.startsWith(machineOf(root, replica)));
@@ -57,10 +79,10 @@ async function nginxConfiguration(hosts_port: number): Promise<string> {
   const block = examplesOf("reference/hosts").find(({ language }) => language === "nginx")?.text ?? "";
   const [upstream, guide = ""] = block
     .replaceAll(":8443", `:${hosts_port}`)
-    .replace("/etc/nginx/troika/ca.pem", "hosts/authority/ca.pem")
+    .replace("# 127.0.0.2", "127.0.0.2")
     .replaceAll("/etc/nginx/troika/", "")
     .split(/^(?=server )/m);
-  const defaults = guide.replace(/^ *(client_|proxy_(?!pass)).*\n/gm, "");
+  const defaults = guide.replace(/client_max_body_size.*/s, "location / { proxy_pass https://troika; } }");
   const buffering = defaults.replace("proxy_pass", "proxy_ignore_headers X-Accel-Buffering; $&");
   const servers: string[] = [];
   for (const [name, server] of Object.entries({ guide, defaults, buffering })) {
@@ -102,6 +124,17 @@ beforeAll(async () => {
     days: 10,
     issuer,
   });
+  // The second host has a public certificate, and the others use the cluster's CA.
+  const second = await createIdentity({
+    name: "second",
+    hostnames: ["queue2.example.com"],
+    days: 100,
+    issuer,
+  });
+  const tls = join(machineOf(root, "coordinator-2"), "tls");
+  writeFileSync(join(tls, "public.key"), second.key);
+  writeFileSync(join(tls, "public.pem"), second.certificate);
+  writeFileSync(join(root, "ca.pem"), `${readFileSync(join(tls, "ca.pem"))}\n${issuer.certificate}`);
   const files = { "public.key": key, "public.pem": certificate, "issuer.pem": issuer.certificate };
   for (const [name, text] of Object.entries({ ...files, "nginx.conf": await nginxConfiguration(port) }))
     writeFileSync(join(root, name), text);
@@ -109,12 +142,7 @@ beforeAll(async () => {
   dispatcher = new Agent({ connect: { ca: issuer.certificate } });
   const trusting = ((url: string, init: object) => fetchWith(url, { ...init, dispatcher })) as typeof fetch;
   clientAt = (url, retry_for_ms = 15_000) => createClient({ url, token, fetch: trusting, retry_for_ms });
-  for (const name of NAMES) start(name, process.execPath, [...LAUNCHER, "serve", machineOf(root, name)]);
-  await eventually(
-    "the hosts serve",
-    async () => NAMES.every((name) => said.get(name)?.includes("serves clients")),
-    90_000,
-  );
+  await Promise.all(NAMES.map(serve));
   start("nginx", "nginx", ["-p", root, "-c", "nginx.conf", "-e", "stderr"]);
   await eventually("the cluster is ready", () => clientAt(urls.guide).ready(), 60_000);
 });
@@ -140,6 +168,12 @@ test("smoke finds a proxy that holds events back", async () => {
 
 test("with the guide's block, smoke passes", async () => {
   expect((await smoke(urls.guide)).stdout).toMatch(/stored, read and deleted\n.* passed /);
+});
+
+test("requests reach every host, whether it has a public certificate or not", async () => {
+  const reached = new Set<string>();
+  const reachOne = async () => [...reached.add(JSON.parse((await send("/health")).text).host)].sort();
+  await expect.poll(reachOne, { timeout: 20_000 }).toEqual(NAMES);
 });
 
 test("a worker's WebSocket opens", async () => {
@@ -195,4 +229,36 @@ test("a pool delivers large results to long polls and streams, also while the le
   await prove(2);
   stop.abort();
   await following;
+});
+
+// This test comes last, because it leaves the third host without its data.
+test("a host without its data receives no requests, and a lost quorum doesn't mark the others as down", async () => {
+  await stopHost("coordinator-3");
+  rmSync(join(machineOf(root, "coordinator-3"), "storage"), { recursive: true });
+  await serve("coordinator-3");
+  // nginx streams a body of this size, so it couldn't send it to a second host.
+  const write = () => send("/events", event("Noted", { text: "x".repeat(50_000) }));
+  const read = () => send("/api/v1/tasks");
+  async function expectAllServed(): Promise<void> {
+    await eventually("nginx uses only the healthy hosts", async () => {
+      for (const _ of NAMES) if ((await read()).status !== 200) return false;
+      return true;
+    });
+    // The writes come first and outlast `fail_timeout`, so they can't rely on a read to find the bad host.
+    for (const request of [write, read])
+      for (const until = Date.now() + 5_000; Date.now() < until; await sleep(100))
+        expect(await request()).toMatchObject({ status: 200 });
+  }
+  await expectAllServed();
+
+  await stopHost("coordinator-1");
+  await eventually("no host is ready", async () => {
+    const responses = await Promise.all(NAMES.map(() => send("/readyz")));
+    return responses.every(({ status }) => status !== 200);
+  });
+  for (const _ of NAMES) expect(await send("/livez")).toMatchObject({ status: 200 });
+  for (const response of await Promise.all([write(), write(), read(), read()]))
+    expect(response).toMatchObject({ status: 503, text: expect.stringContaining('"code"') });
+  await serve("coordinator-1");
+  await expectAllServed();
 });
