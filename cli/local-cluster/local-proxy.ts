@@ -74,10 +74,13 @@ function answerFailure(
   { name, sent }: { readonly name: string; readonly sent: boolean },
 ): void {
   const failure = sent
-    ? problem("commit-outcome-unknown", `${name} ended the connection before it answered.`)
+    ? problem(
+        "commit-outcome-unknown",
+        `${name} closed the connection without responding, so the request may or may not have taken effect.`,
+      )
     : problem(
         "replica-unreachable",
-        `${name} cannot be reached: the local runtime is not running, or is just starting.`,
+        `${name} is unreachable because the local runtime is starting or has stopped. Try again in a few seconds.`,
       );
   answerProblem(incoming, outgoing, failure);
 }

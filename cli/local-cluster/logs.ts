@@ -54,7 +54,8 @@ export function openLogs(directory: string, maxFileBytes = MAX_FILE_BYTES): Logs
     for (const [name, text] of waiting) {
       const gap = gaps.get(name);
       // The failed write may have ended within a line.
-      const notice = gap === undefined ? "" : `\nThis log lacks up to ${gap.lines} lines: ${gap.reason}\n`;
+      const notice =
+        gap === undefined ? "" : `\nUp to ${gap.lines} lines are missing from this log: ${gap.reason}\n`;
       try {
         append(name, notice + text);
         gaps.delete(name);

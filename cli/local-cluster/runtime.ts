@@ -6,19 +6,17 @@
 import { rmSync, symlinkSync } from "node:fs";
 import { devNull } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { restartedByClock } from "../system/clock-watch.ts";
-import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
+import type { KeptRunning } from "../system/kept-running.ts";
 import { HOST, type Layout } from "./layout.ts";
+import { keepResponsive } from "./liveness.ts";
 import { type Logs, logOf } from "./logs.ts";
 
 const GRACE_MS = 3_000;
-const PROBE_MS = 2_000;
 /** A probe waits in line with all other requests, and a runtime that is only busy must not be restarted. */
 const PROBE_TIMEOUT_MS = 20_000;
-const PROBES_MISSED_MAX = 3;
 /** Every user can list the arguments of a process, so this module adds the secret ones from the environment. */
 const ADD_SECRETS = "data:text/javascript,process.argv.push(...JSON.parse(process.env.SECRET_ARGUMENTS))";
 
@@ -112,32 +110,33 @@ export function startRuntime(options: RuntimeOptions): KeptRunning {
   const args = ["--import", ADD_SECRETS, ...wranglerArguments(options)];
   const warned = new Set<string>();
   const sort = (line: string): string => {
-    const [, warning] = /^time=\S+ level=warn replica=- (the variable .*)/.exec(line) ?? [];
+    // Warnings about the settings are the only ones that come from neither a replica nor the router.
+    const [, warning] = /^time=\S+ level=warn replica=- (.*)/.exec(line) ?? [];
     if (warning !== undefined && !warned.has(warning)) {
       warned.add(warning);
       say(`warning: ${warning}`);
     }
     return logOf(line);
   };
-  const kept = keepRunning({
-    title: "The local runtime (wrangler dev)",
-    program: {
-      command: process.execPath,
-      args,
-      cwd: root,
-      env: { ...wranglerEnvironment(layout), SECRET_ARGUMENTS: JSON.stringify(variableFlags(secrets)) },
-      grace_ms: GRACE_MS,
+  const kept = keepResponsive(
+    {
+      title: "The local runtime (wrangler dev)",
+      program: {
+        command: process.execPath,
+        args,
+        cwd: root,
+        env: { ...wranglerEnvironment(layout), SECRET_ARGUMENTS: JSON.stringify(variableFlags(secrets)) },
+        grace_ms: GRACE_MS,
+      },
+      attach({ stdout, stderr }) {
+        logs.attach(stdout, sort);
+        logs.attach(stderr, sort);
+      },
+      say,
     },
-    attach({ stdout, stderr }) {
-      logs.attach(stdout, sort);
-      logs.attach(stderr, sort);
-    },
-    say,
-  });
-  restartWhenSilent(`http://${HOST}:${port}`, kept).catch((error: unknown) => {
-    if (!kept.ending.aborted) throw error;
-  });
-  return restartedByClock(kept);
+    () => answers(`http://${HOST}:${port}`),
+  );
+  return restartedByClock(kept, { isLocal: true });
 }
 
 async function answers(url: string): Promise<boolean> {
@@ -147,21 +146,5 @@ async function answers(url: string): Promise<boolean> {
     return true;
   } catch {
     return false;
-  }
-}
-
-/**
- * Restarts the program after several probes without an answer. wrangler replaces a workerd that has ended, but if that process had the
- * port, all later requests hang. The probes count only after the first answer.
- */
-async function restartWhenSilent(url: string, { ending, restart }: KeptRunning): Promise<void> {
-  let silent: number | undefined;
-  while (!ending.aborted) {
-    await sleep(PROBE_MS, undefined, { signal: ending });
-    if (await answers(url)) silent = 0;
-    else if (silent !== undefined && ++silent === PROBES_MISSED_MAX) {
-      silent = undefined;
-      restart("no longer answered");
-    }
   }
 }

@@ -5,7 +5,6 @@
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
@@ -13,7 +12,6 @@ import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { short } from "../terminal/output.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 import { type Layout, routerUrl } from "./layout.ts";
-import type { Logs } from "./logs.ts";
 
 export const SAMPLE_LEAVES: readonly string[] = [
   "0x1234567890abcdef1234567890abcdef1234567890abcdef1234567890abcdef",
@@ -27,14 +25,7 @@ const REPLICAS_MS = 5_000;
 export interface SampleOptions {
   readonly layout: Layout;
   readonly terminal: Terminal;
-  readonly logs: Logs;
   readonly stopped: AbortSignal;
-}
-
-/** Returns the milliseconds that the proof took, once the pool has logged it. */
-function provingTime(logs: Logs, task_id: string): string | undefined {
-  const line = logs.recent("pool").find((one) => one.includes(` proved task_id=${task_id} `));
-  return / duration_ms=(\S+)/.exec(line ?? "")?.[1];
 }
 
 /** @throws {Problem} when the task fails or takes too long. */
@@ -45,7 +36,7 @@ export async function showSample(options: SampleOptions): Promise<void> {
     options.terminal.text(summary(sample.task));
     return;
   }
-  options.terminal.step("cached", `an earlier run has proved this task at ${sample.task.completed_at}`);
+  options.terminal.step("cached", `an earlier run proved this task at ${sample.task.completed_at}`);
   options.terminal.text(summary(sample.task));
   options.terminal.step("again", "a new task with an additional random leaf");
   const fresh = await runTask(client, [...SAMPLE_LEAVES, `0x${randomBytes(32).toString("hex")}`], options);
@@ -55,7 +46,7 @@ export async function showSample(options: SampleOptions): Promise<void> {
 async function runTask(
   client: Client,
   leaves: readonly string[],
-  { layout, terminal, logs, stopped }: SampleOptions,
+  { layout, terminal, stopped }: SampleOptions,
 ): Promise<{ readonly task: TaskAnswer; readonly cached: boolean }> {
   const asked = Date.now();
   try {
@@ -72,18 +63,16 @@ async function runTask(
       `task ${task_id}, a Merkle proof over ${leaves.length} leaves (${Date.now() - asked} ms)`,
     );
     let assigned = false;
-    let proving_ms: string | undefined;
     for (;;) {
       const task = await client.tasks.get(task_id, { signal: stopped });
       if (!assigned && task.worker_id !== undefined) {
         assigned = true;
         terminal.step("assigned", `to ${task.worker_id}, attempt ${task.attempt ?? 1}`);
       }
-      if (assigned && proving_ms === undefined) {
-        proving_ms = provingTime(logs, task_id);
-        if (proving_ms !== undefined) terminal.step("proved", `in ${proving_ms} ms`);
-      }
       if (task.status === "completed") {
+        const { items } = await client.tasks.attempts(task_id, { signal: stopped });
+        const provedMs = items.find(({ proved_ms }) => proved_ms !== undefined)?.proved_ms;
+        if (provedMs !== undefined) terminal.step("proved", `in ${provedMs} ms`);
         terminal.step("verified", "by the router, with its own verifying key");
         const { commit_index } = await client.status(undefined, { signal: stopped });
         const holders = await replicasAt(commit_index, client, layout, stopped);
@@ -96,7 +85,7 @@ async function runTask(
       if (hasEnded(task.status)) completed(task);
       if (Date.now() - asked > PROOF_MS) {
         throw new Problem(
-          `The sample task ${task_id} is still ${task.status} after ${PROOF_MS / 1000} s: see the log of the pool with \`${commandLine("logs pool")}\`.`,
+          `The sample task ${task_id} is still ${task.status} after ${PROOF_MS / 1000} s. Check the pool's log, ${layout.logDirectory}/pool.log.`,
         );
       }
       await sleep(POLL_MS, undefined, { signal: stopped });
@@ -110,7 +99,7 @@ async function runTask(
 function completed(task: TaskAnswer): TaskAnswer {
   if (task.status === "completed") return task;
   throw new Problem(
-    `The sample task ${task.task_id} ended as ${task.status}: ${task.error ?? "no reason was given"}`,
+    `The sample task ${task.task_id} didn't complete (${task.status}): ${task.error ?? "no reason was given"}`,
   );
 }
 

@@ -13,9 +13,10 @@ import { listenForStop } from "../../process/stop-signal.ts";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
 import { storeFolder } from "../disk-store/folder.ts";
 import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
-import { localConfiguration } from "../project/wrangler.ts";
+import { localConfiguration } from "../project/local-configuration.ts";
 import type { KeptRunning } from "../system/kept-running.ts";
 import { freePort } from "../system/ports.ts";
+import { shellWord } from "../terminal/output.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
 import { requireFreePorts } from "./free-ports.ts";
@@ -70,9 +71,9 @@ async function untilReady(layout: Layout, logs: Logs, stopped: AbortSignal): Pro
         ...logs.recent("coordinator-1", SHOWN_LOG_LINES),
       ];
       const shown =
-        lines.length === 0 ? "" : ` Its last log lines:\n${lines.map((line) => `    ${line}`).join("\n")}`;
+        lines.length === 0 ? "" : ` They end with:\n${lines.map((line) => `    ${line}`).join("\n")}`;
       throw new Problem(
-        `The cluster did not become ready within ${READY_MS / 1000} s; its logs are in ${layout.logDirectory}.${shown}`,
+        `The cluster wasn't ready after ${READY_MS / 1000} s. Its logs are in ${layout.logDirectory}.${shown}`,
       );
     }
     await sleep(READY_POLL_MS, undefined, { signal: stopped });
@@ -91,7 +92,7 @@ interface Parts {
 
 async function endParts(parts: Parts, terminal: Terminal): Promise<void> {
   if (parts.pool !== undefined) {
-    terminal.step("ending", "waiting for the pool to finish its proofs");
+    terminal.step("stopping", "waiting for the pool to finish its proofs");
     await parts.pool.end();
   }
   await Promise.all(parts.ports.map((port) => port.close()));
@@ -121,7 +122,10 @@ async function run(
     ...(options.https ? { certificate: `${layout.tlsDirectory}/certificate.pem` } : {}),
   });
   await requireFreePorts(layout, parts.lock.takenOver ? TAKEOVER_TIMEOUT_MS : 0);
-  const config = await localConfiguration(options.root, join(layout.directory, "project"));
+  const { path: config, bucketUrl } = await localConfiguration(
+    options.root,
+    join(layout.directory, "project"),
+  );
   if (options.fresh) emptyState(layout);
   const { created, createdAt } = openState(layout);
   if (options.https) {
@@ -179,6 +183,11 @@ async function run(
   }
   const failed = Promise.race([runtime.failed, ...(parts.pool === undefined ? [] : [parts.pool.failed])]);
   await Promise.race([untilReady(layout, logs, stopped), failed]);
+  if (bucketUrl !== undefined && !options.apart)
+    terminal.step(
+      "files",
+      `stored in the bucket ${bucketUrl} instead of the local store, because S3_URL and its keys are set`,
+    );
   terminal.step("dashboard", `${routerUrl(layout)}/dashboard`);
   terminal.step(
     "ready",
@@ -186,12 +195,11 @@ async function run(
   );
 
   const stateFlag =
-    options.stateRoot === join(options.root, ".troika") ? "" : ` --state ${options.stateRoot}`;
+    options.stateRoot === join(options.root, ".troika") ? "" : ` --state ${shellWord(options.stateRoot)}`;
   if (parts.pool === undefined) {
     terminal.step("no pool", `tasks wait until you start a pool: ${commandLine("pool")}${stateFlag}`);
-    if (options.demo) throw new Problem("The demo needs a pool: run it without --no-pool.");
   } else {
-    await Promise.race([showSample({ layout, terminal, logs, stopped }), failed]);
+    await Promise.race([showSample({ layout, terminal, stopped }), failed]);
   }
   if (options.demo) return;
   stopped.throwIfAborted();
@@ -204,6 +212,11 @@ async function run(
  * @throws {Problem} after all started parts have ended
  */
 export async function start(options: StartOptions, terminal: Terminal): Promise<void> {
+  if (process.platform === "win32")
+    throw new Problem(
+      "Troika doesn't run on native Windows. Install WSL with `wsl --install`, and run this command there.",
+    );
+  if (options.demo && !options.pool) throw new Problem("The demo needs a pool. Run it without --no-pool.");
   const parts: Parts = { ports: [] };
   const stop = listenForStop(options.demo ? "demo" : "start", () => {
     parts.pool?.kill();
@@ -217,6 +230,6 @@ export async function start(options: StartOptions, terminal: Terminal): Promise<
     await endParts(parts, terminal);
     stop.dispose();
   }
-  terminal.step("ended", "all processes have ended");
+  terminal.step("stopped", "all processes have exited");
   if (options.demo && stop.signal.aborted) throw new Problem("The demo was interrupted.");
 }

@@ -36,7 +36,7 @@ const clusterSchema = z.object({
 });
 
 function wayOut(layout: Layout): string {
-  return `delete it with --fresh, or move ${layout.directory} away`;
+  return `To start over, move ${layout.directory} elsewhere, or add --fresh if you no longer need its tasks and circuits`;
 }
 
 /** @throws {Problem} if the directory cannot be used */
@@ -50,11 +50,11 @@ export function requireDirectory(layout: Layout): void {
     const code = (error as NodeJS.ErrnoException).code;
     if (code === "EEXIST" || code === "ENOTDIR") {
       throw new Problem(
-        `The state directory ${directory} cannot be created because a file is in its way: move that file away.`,
+        `Can't create the state directory ${directory}, because part of that path is a file. Move the file, or choose another directory with --state.`,
       );
     }
     throw new Problem(
-      `The state directory ${directory} cannot be used (${code ?? String(error)}): check its owner and permissions.`,
+      `Can't write to the state directory ${directory} (${code ?? String(error)}). Check its permissions and free space, or choose another directory with --state.`,
     );
   }
 }
@@ -81,7 +81,7 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
   if (!existsSync(file)) {
     if (existsSync(layout.persistDirectory)) {
       throw new Problem(
-        `The state in ${layout.directory} has lost its cluster.json, so it is not known which cluster it belongs to: ${wayOut(layout)}.`,
+        `${file} is missing, so the data in that directory can't be identified. ${wayOut(layout)}.`,
       );
     }
     const createdAt = new Date().toISOString();
@@ -94,26 +94,26 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
   try {
     parsed = clusterSchema.parse(JSON.parse(readFileSync(file, "utf8")));
   } catch {
-    throw new Problem(`${file} cannot be read as the description of a cluster: ${wayOut(layout)}.`);
+    throw new Problem(`${file} is damaged or unreadable. ${wayOut(layout)}.`);
   }
   const version = parsed.v === 1 ? (storedVersion(layout.persistDirectory) ?? CLUSTER_VERSION) : parsed.v;
   if (version < OLDEST_VERSION || version > CLUSTER_VERSION) {
     const use =
       version > CLUSTER_VERSION
-        ? "use the newer version that wrote it"
-        : "export the data with the older version, and import it here (docs/operations.md, Backup and restore)";
+        ? "Use the newer release that wrote it"
+        : "Export the data with the older release, and import it here (docs/operations.md, Backup and restore)";
     throw new Problem(
-      `The state in ${layout.directory} has version ${version}, and this code supports versions ${OLDEST_VERSION} to ${CLUSTER_VERSION}: ${use}; or ${wayOut(layout)}.`,
+      `The state in ${layout.directory} has version ${version}, but this release supports versions ${OLDEST_VERSION} to ${CLUSTER_VERSION}. ${use}. ${wayOut(layout)}.`,
     );
   }
   if (parsed.replicas !== layout.replicas || parsed.cluster_id !== layout.clusterId) {
     throw new Problem(
       `${layout.directory} holds the state of cluster ${parsed.cluster_id} with ${parsed.replicas} replicas, ` +
-        `not of ${layout.clusterId} with ${layout.replicas}: ${wayOut(layout)}.`,
+        `not of ${layout.clusterId} with ${layout.replicas}. ${wayOut(layout)}.`,
     );
   }
   if (existsSync(layout.persistDirectory) && !statSync(layout.persistDirectory).isDirectory()) {
-    throw new Problem(`${layout.persistDirectory} is not a directory: ${wayOut(layout)}.`);
+    throw new Problem(`${layout.persistDirectory} is not a directory. ${wayOut(layout)}.`);
   }
   // The replicas upgrade their tables, so older code must refuse the state from now on.
   if (parsed.v !== CLUSTER_VERSION) write(file, parsed);

@@ -54,6 +54,6 @@ export function reserveRoom(
 function diskFull(directory: string, free: number): Problem {
   return problem(
     "file-limit",
-    `the disk of the local cluster's file store is full (${megabytes(free)} are left in ${directory}): make room, and repeat the upload`,
+    `the local cluster's disk is full (${megabytes(free)} left in ${directory}). Free up some space, then retry the upload`,
   );
 }

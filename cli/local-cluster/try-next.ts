@@ -1,11 +1,12 @@
 /** Example commands that are shown when the cluster is ready. */
 import { commandLine } from "../../process/installation.ts";
+import { shellWord } from "../terminal/output.ts";
 import { type Layout, memberUrl, routerUrl } from "./layout.ts";
 import { SAMPLE_LEAVES } from "./sample.ts";
 
 /** @param choice the flags that select this cluster; empty for the default state directory */
 export function tryNext(layout: Layout, certificateFile: string | undefined, choice: string): string {
-  const curl = certificateFile === undefined ? "curl -s" : `curl -s --cacert ${certificateFile}`;
+  const curl = certificateFile === undefined ? "curl -s" : `curl -s --cacert ${shellWord(certificateFile)}`;
   const router = routerUrl(layout);
   const body = JSON.stringify({ leaves: [...SAMPLE_LEAVES].reverse(), leaf_index: 1 });
   const ports = layout.members.map(({ port }) => port);
@@ -24,6 +25,6 @@ Try next, in another terminal:
   start it again      ${commandLine(`start ${last?.name}${choice}`)}
   follow its log      ${commandLine(`logs ${last?.name} -f${choice}`)}
 
-Ctrl-C stops the cluster. Its state stays in ${layout.directory}.
+Ctrl-C stops the cluster. Its data is kept in ${layout.directory}.
 `;
 }

@@ -1,20 +1,18 @@
 /** How wrangler is called, and the `wrangler.toml` that it gets. */
 
 import { execFile } from "node:child_process";
-import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { delimiter, dirname, join, resolve } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { promisify, stripVTControlCharacters } from "node:util";
 import { parse, TomlError } from "smol-toml";
 import { commandLine, INSTALLATION, PACKAGED } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { type Script, scriptsOf } from "../worker/scripts.ts";
-import { SWITCH_MODULES, writeWorker } from "../worker/worker.ts";
 
 export const CONFIGURATION = "wrangler.toml";
 /** The entry has the same path in a clone and in a user's project, so that a configuration can move from one to the other. */
 export const ENTRY = "src/worker.ts";
-const LOCAL_ENTRY = ".local.wrangler.js";
 const BUILD_SCRIPT = "src/dashboard/build.ts";
 
 export function wranglerProgram(): string {
@@ -111,46 +109,4 @@ export async function prepareProject(root: string): Promise<string> {
     await dashboard;
   }
   return join(root, CONFIGURATION);
-}
-
-/** The configuration for a local cluster: that of the project, or the default one, which is written into `scratch`. */
-export async function localConfiguration(root: string, scratch: string): Promise<string> {
-  if (!PACKAGED || isConfigured(root)) {
-    const path = await prepareProject(root);
-    return localCopy(path, withSwitches(root, readFileSync(path, "utf8")));
-  }
-  await writeWorker(scratch);
-  return localCopy(join(scratch, CONFIGURATION), projectConfiguration().replace(`"${ENTRY}"`, '"worker.js"'));
-}
-
-/** Replaces the file in one step, because another local cluster may be reading it. */
-function replaceFile(path: string, text: string): void {
-  writeFileSync(`${path}.${process.pid}`, text);
-  renameSync(`${path}.${process.pid}`, path);
-}
-
-/** A local cluster has every verifier, so its `main` is a module that imports the switches and the project's own entry. */
-function withSwitches(root: string, text: string): string {
-  const { main, no_bundle } = parse(text.replace(/^\uFEFF/, ""));
-  if (typeof main !== "string" || no_bundle === true) return text;
-  const entry = JSON.stringify(resolve(root, main));
-  const lines = [
-    ...SWITCH_MODULES.map((path) => `import ${JSON.stringify(path)};`),
-    `export * from ${entry};`,
-    `export { default } from ${entry};`,
-  ];
-  replaceFile(join(root, LOCAL_ENTRY), `${lines.join("\n")}\n`);
-  return text.replace(/^(\uFEFF?\s*["']?main["']?\s*=).*/m, `$1 "${LOCAL_ENTRY}"`);
-}
-
-/**
- * A local cluster always has a file store, but a bucket in `wrangler.toml` would keep accounts without R2 from deploying. So it gets
- * a copy with one, beside the original because of relative paths and `.dev.vars`.
- */
-function localCopy(path: string, text: string): string {
-  const hasBucket = /binding["']?\s*=\s*["']FILES["']|r2_buckets\s*=/.test(text.replaceAll(/^\s*#.*/gm, ""));
-  const bucket = hasBucket ? "" : '\n[[r2_buckets]]\nbinding = "FILES"\nbucket_name = "troika-files"\n';
-  const copy = join(dirname(path), ".local.wrangler.toml");
-  replaceFile(copy, text + bucket);
-  return copy;
 }

@@ -145,5 +145,5 @@ export function startHost(options: HostProcessOptions): KeptRunning {
     attach: options.attach,
     say: options.say,
   });
-  return restartedByClock(kept);
+  return restartedByClock(kept, { isLocal: "LOCAL_PORT_BASE" in options.variables });
 }

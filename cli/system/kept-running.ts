@@ -46,14 +46,14 @@ export function keepRunning({ title, program, attach, say }: KeptRunningOptions)
     const ends: number[] = [];
     for (;;) {
       const { reason, signal, code } = await current.ended;
-      const cause = restartReason ?? `ended unexpectedly (${reason ?? signal ?? `exit code ${code}`})`;
+      const cause = restartReason ?? `exited unexpectedly (${reason ?? signal ?? `exit code ${code}`})`;
       restartReason = undefined;
       const now = performance.now();
       ends.push(now);
       while ((ends[0] ?? now) < now - RESTART_WINDOW_MS) ends.shift();
       if (!over.signal.aborted && ends.length > RESTARTS_MAX) {
         throw new Problem(
-          `${title} ended ${ends.length} times within a minute; the last time it ${cause}. Its log has the reason.`,
+          `${title} stopped ${ends.length} times within a minute, so it won't be restarted again. The last time, it ${cause}. Check its log for the cause.`,
         );
       }
       if (!over.signal.aborted) {

@@ -5,6 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const LOOPBACK = "127.0.0.1";
 const POLL_MS = 100;
+/** Firewalls and WSL's mirrored networking can drop a loopback connection instead of refusing it. */
+const CONNECT_TIMEOUT_MS = 1_000;
 
 export type PortState = "free" | "in-use" | "forbidden" | "no-such-address";
 
@@ -23,10 +25,37 @@ export function portState(port: number, host = LOOPBACK): Promise<PortState> {
   });
 }
 
+/** Whether a program accepts connections at this address. */
+async function isListening(port: number, host: string): Promise<boolean> {
+  const socket = connect({ port, host, signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+  try {
+    await once(socket, "connect");
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}
+
+/**
+ * Checks a port that clients will reach as `localhost`. Binding it isn't enough: that name also resolves to
+ * ::1, and macOS allows the bind while another program listens on all addresses.
+ */
+export async function localhostPortState(port: number, host: string): Promise<PortState> {
+  const listening = await Promise.all([LOOPBACK, "::1"].map((address) => isListening(port, address)));
+  return listening.includes(true) ? "in-use" : portState(port, host);
+}
+
 /** Waits until the port is free, and otherwise returns what keeps it from being used at `deadline`. */
-export async function portStateBy(deadline: number, port: number, host: string): Promise<PortState> {
+export async function portStateBy(
+  deadline: number,
+  port: number,
+  host: string,
+  check: typeof localhostPortState = portState,
+): Promise<PortState> {
   for (;;) {
-    const state = await portState(port, host);
+    const state = await check(port, host);
     if (state !== "in-use" || Date.now() >= deadline) return state;
     await sleep(POLL_MS);
   }

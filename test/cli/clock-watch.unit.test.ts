@@ -8,7 +8,7 @@ afterEach(() => {
 });
 
 /** Returns the reasons for all restarts if the process stalls before its `nth` reading of either clock. */
-function restartsWithStall(nth: number, back_ms: number): string[] {
+function restartsWithStall(nth: number, back_ms: number, isLocal = false): string[] {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   let [readings, offset] = [0, 1e12];
   const elapsed = () => (++readings < nth ? 0 : 5_000);
@@ -16,7 +16,7 @@ function restartsWithStall(nth: number, back_ms: number): string[] {
   vi.spyOn(Date, "now").mockImplementation(() => offset + elapsed());
   const reasons: string[] = [];
   const restart = (reason: string): void => void reasons.push(reason);
-  restartedByClock({ restart, ending: new AbortController().signal } as KeptRunning);
+  restartedByClock({ restart, ending: new AbortController().signal } as KeptRunning, { isLocal });
   offset -= back_ms;
   vi.advanceTimersByTime(1_000);
   return reasons;
@@ -30,4 +30,11 @@ test.for(READINGS)("a stall before reading %i doesn't restart workerd", (nth) =>
 
 test.for(READINGS)("a stall before reading %i doesn't hide a backward jump", (nth) => {
   expect(restartsWithStall(nth, 3_000)).toEqual(["had its clock set back by 3 s"]);
+});
+
+test.for([
+  [3_000, 0],
+  [11_000, 1],
+] as const)("a jump of %i ms restarts a local cluster %i times", ([backMs, restarts]) => {
+  expect(restartsWithStall(0, backMs, true)).toHaveLength(restarts);
 });

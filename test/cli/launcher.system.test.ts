@@ -124,7 +124,7 @@ test(
       "1",
     );
     expect(output).toMatch(
-      /starting .*ready .*accepted .*assigned .*proved .*verified .*committed .*on 1 of 1 replicas.*pi_a.*ended /s,
+      /starting .*ready .*accepted .*assigned .*proved .*verified .*committed .*on 1 of 1 replicas.*pi_a.*stopped/s,
     );
     expect(code).toBe(0);
     expect(left()).toEqual([]);
@@ -269,7 +269,7 @@ test("a cluster accepts commands, keeps its state after kill -9 and ends at SIGT
 
   const again = start();
   await until("ready for commands", () => again.output().includes("Try next"), again);
-  expect(again.output()).toContain("an earlier run has proved this task");
+  expect(again.output()).toContain("an earlier run proved this task");
   // A stopped replica stays stopped until it is started explicitly.
   expect(again.output()).toContain("on 2 of 3 replicas");
   expect((await run("start", "coordinator-2", "--state", state)).code).toBe(0);

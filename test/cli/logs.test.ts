@@ -91,7 +91,7 @@ test("a full disk does not end the cluster, and the log later says how many line
     logs.write("router", line);
     logs.flush();
   }
-  expect(contents("router")).toMatch(/^\nThis log lacks up to 2 lines: ENOSPC.*\nthird\nfourth\n$/);
+  expect(contents("router")).toMatch(/^\nUp to 2 lines are missing.* ENOSPC.*\nthird\nfourth\n$/);
   expect(contents("pool")).toBe("first\nsecond\n");
 });
 

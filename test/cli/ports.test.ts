@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type request, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
+import { networkInterfaces } from "node:os";
 import { afterEach, describe, expect, test } from "vitest";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { requireFreePorts } from "../../cli/local-cluster/free-ports.ts";
@@ -20,9 +21,9 @@ afterEach(async () => {
   }
 });
 
-async function listening(server: Server): Promise<number> {
+async function listening(server: Server, host = "127.0.0.1"): Promise<number> {
   servers.push(server);
-  server.listen(0, "127.0.0.1");
+  server.listen(0, host);
   await once(server, "listening");
   return (server.address() as AddressInfo).port;
 }
@@ -60,6 +61,18 @@ describe("ports in use", () => {
     const refusal = requireFreePorts({ ...layout, members }, 0);
     await expect(refusal).rejects.toThrow(`Port ${taken}, which coordinator-2 needs, is in use`);
     await expect(refusal).rejects.toThrow(`ss -ltnp "sport = :${taken}"`);
+  });
+
+  const hasIpv6 = Object.values(networkInterfaces()).some((list) =>
+    list?.some(({ address }) => address === "::1"),
+  );
+
+  test("a program that listens on localhost is a conflict, even if it only uses IPv6", async () => {
+    const port = await listening(createServer(), hasIpv6 ? "::1" : "127.0.0.1");
+    const layout = layoutOf({ stateRoot: "/nowhere", replicas: 1, port, https: false });
+    await expect(requireFreePorts({ ...layout, members: [] }, 0)).rejects.toThrow(
+      `Port ${port}, which the router`,
+    );
   });
 
   test("a start waits for a port that becomes free shortly", async () => {

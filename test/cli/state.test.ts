@@ -53,12 +53,12 @@ describe("a state directory", () => {
   });
 
   test.each([
-    ["text that is no JSON", "{", "cannot be read as the description of a cluster"],
-    ["a description without its fields", { v: 1 }, "cannot be read as the description of a cluster"],
+    ["text that is no JSON", "{", "cluster.json is damaged"],
+    ["a description without its fields", { v: 1 }, "cluster.json is damaged"],
     [
       "another version",
       { ...VALID, v: 4 },
-      "has version 4, and this code supports versions 2 to 3: use the newer version",
+      "has version 4, but this release supports versions 2 to 3. Use the newer release",
     ],
     [
       "another number of replicas",
@@ -90,7 +90,7 @@ describe("a state directory", () => {
       storeIdentity(1);
       describeCluster({ ...VALID, v: 1 });
       expect(() => openState(layout)).toThrow(
-        /has version 1, .* export the data with the older version, and import .* --fresh/,
+        /has version 1, .* Export the data with the older release, and import .* --fresh/,
       );
     });
 
@@ -109,13 +109,13 @@ describe("a state directory", () => {
 
   test("storage without a description is refused and not overwritten", () => {
     mkdirSync(layout.persistDirectory, { recursive: true });
-    expect(() => openState(layout)).toThrow("has lost its cluster.json");
+    expect(() => openState(layout)).toThrow("cluster.json is missing");
   });
 
   test("a file at the path of the directory is reported as an error", () => {
     rmSync(layout.directory, { recursive: true });
     writeFileSync(layout.directory, "");
-    expect(() => requireDirectory(layout)).toThrow("a file is in its way");
+    expect(() => requireDirectory(layout)).toThrow("is a file");
   });
 
   test("a reset removes state and logs, so that the next start creates a new cluster", () => {

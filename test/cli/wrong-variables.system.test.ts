@@ -19,7 +19,7 @@ test("a wrong value ends the start, and a misspelt name gets a warning", { timeo
   writeFileSync(join(root, "wrangler.toml"), configuration.replace("[vars]", '[vars]\nLEASE_MS = "soon"'));
   writeFileSync(join(root, ".dev.vars"), "TENANT=separate\n");
   const lines: string[] = [];
-  const flags = { https: true, fresh: false, pool: false, apart: false, demo: true, threads: 1 };
+  const flags = { https: true, fresh: false, pool: false, apart: false, demo: false, threads: 1 };
   const started = start(
     { root, stateRoot: join(root, "state"), replicas: 1, port: await freeClusterPort(), ...flags },
     createTerminal(0, (line) => lines.push(line)),

@@ -136,7 +136,7 @@ describe("installed from the packed file", () => {
       expect(await project.run(`cd src && npx troika submit ${name} '{"p":"3","s":"5"}'`)).toMatch(prover);
     }
     cluster.child.kill("SIGKILL");
-    await cluster.prints(/all processes have ended/);
+    await cluster.prints(/all processes have exited/);
     expect(await areFree(port)).toBe(true);
   });
 

@@ -11,6 +11,8 @@
  * instance has to start anew.
  */
 export const STEP_BACK_MS_MAX = 2_000;
+/** A local cluster accepts a longer delay, because WSL steps the clock back by a few seconds about twice a minute. */
+export const LOCAL_STEP_BACK_MS_MAX = 10_000;
 
 export interface SteadyClockOptions {
   /** The longest time that can pass between two readings; infinite while no timer runs. */

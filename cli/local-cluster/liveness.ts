@@ -1,0 +1,37 @@
+/**
+ * Restarts a runtime that has stopped responding. wrangler replaces a workerd that exits, but if that process
+ * owned the port, all later requests hang.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { type KeptRunning, type KeptRunningOptions, keepRunning } from "../system/kept-running.ts";
+
+const PROBE_MS = 2_000;
+const PROBES_MISSED_MAX = 3;
+
+/** Like `keepRunning`, but also restarts the program when several probes in a row fail. */
+export function keepResponsive(
+  options: KeptRunningOptions,
+  probe: () => Promise<boolean>,
+  intervalMs = PROBE_MS,
+): KeptRunning {
+  /** Undefined until the current process first responds, because it may take a long time to start. */
+  let missed: number | undefined;
+  const kept = keepRunning({
+    ...options,
+    attach(started) {
+      missed = undefined;
+      options.attach(started);
+    },
+  });
+  const watch = async (): Promise<never> => {
+    for (;;) {
+      await sleep(intervalMs, undefined, { signal: kept.ending });
+      if (await probe()) missed = 0;
+      else if (missed !== undefined && ++missed === PROBES_MISSED_MAX) kept.restart("stopped responding");
+    }
+  };
+  watch().catch((error: unknown) => {
+    if (!kept.ending.aborted) throw error;
+  });
+  return kept;
+}

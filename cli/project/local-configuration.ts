@@ -1,0 +1,104 @@
+/**
+ * Derives a local cluster's configuration from the project's `wrangler.toml`. That file also describes
+ * production, so the copy omits every setting that would break the local cluster or connect it to production.
+ */
+import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { parseEnv } from "node:util";
+import { parse, stringify } from "smol-toml";
+import type { Unstable_RawConfig as RawConfig } from "wrangler";
+import { PACKAGED } from "../../process/installation.ts";
+import { S3_VARIABLES } from "../../src/config/file-store.ts";
+import { SWITCH_MODULES, writeWorker } from "../worker/worker.ts";
+import { CONFIGURATION, isConfigured, prepareProject, projectConfiguration } from "./wrangler.ts";
+
+const LOCAL_ENTRY = ".local.wrangler.js";
+/** Production's tokens and the locations of its replicas. The hints would also conflict with `--replicas`. */
+const PRODUCTION_VARIABLES = /^(?:TROIKA_TOKENS.*|PEERS|PEER_KEYS|PEER_SECRET|LOCATION_HINTS)$/;
+
+export interface LocalConfiguration {
+  readonly path: string;
+  /** The address of the S3 bucket, if the cluster uses one instead of its local store. */
+  readonly bucketUrl: string | undefined;
+}
+
+/** Writes the configuration. Outside a project, it writes the default one and the Worker to `scratch`. */
+export async function localConfiguration(root: string, scratch: string): Promise<LocalConfiguration> {
+  if (!PACKAGED || isConfigured(root)) {
+    const path = await prepareProject(root);
+    return writeLocalCopy(path, withSwitches(root, parse(readText(path))));
+  }
+  await writeWorker(scratch);
+  return writeLocalCopy(join(scratch, CONFIGURATION), {
+    ...parse(projectConfiguration()),
+    main: "worker.js",
+  });
+}
+
+/** Follows the byte order mark and tolerates invalid bytes, so that we accept every file that wrangler does. */
+function readText(path: string): string {
+  const bytes = readFileSync(path);
+  const encoding = bytes[0] === 0xff ? "utf-16le" : bytes[0] === 0xfe ? "utf-16be" : "utf-8";
+  return new TextDecoder(encoding).decode(bytes);
+}
+
+function readVariables(path: string): NodeJS.Dict<string> | undefined {
+  return existsSync(path) && !statSync(path).isDirectory() ? parseEnv(readText(path)) : undefined;
+}
+
+/** Replaces the file in one step, because another local cluster may be reading it. */
+function replaceFile(path: string, text: string): void {
+  writeFileSync(`${path}.${process.pid}`, text);
+  renameSync(`${path}.${process.pid}`, path);
+}
+
+/** A local cluster has every verifier, so its `main` is a module that imports the switches and the project's own entry. */
+function withSwitches(root: string, config: RawConfig): RawConfig {
+  if (typeof config.main !== "string" || config.no_bundle === true) return config;
+  const entry = JSON.stringify(resolve(root, config.main));
+  const lines = [
+    ...SWITCH_MODULES.map((path) => `import ${JSON.stringify(path)};`),
+    `export * from ${entry};`,
+    `export { default } from ${entry};`,
+  ];
+  replaceFile(join(root, LOCAL_ENTRY), `${lines.join("\n")}\n`);
+  return { ...config, main: LOCAL_ENTRY };
+}
+
+/** Adapts the top level of a configuration, or one of its environments. */
+function withoutProduction(section: RawConfig, devVars: NodeJS.Dict<string>): RawConfig {
+  // wrangler would give local requests the host name of the first route or of `dev.host`, which a router
+  // without tokens rejects. `secrets` would hide settings in .dev.vars, and ask for production's secrets.
+  const { route, routes, dev, secrets, vars = {}, r2_buckets = [], ...rest } = section;
+  const canUseBucket = S3_VARIABLES.every((name) => devVars[name] ?? vars[name]);
+  const isLocal = (name: string): boolean =>
+    name === "S3_URL" ? canUseBucket : !PRODUCTION_VARIABLES.test(name);
+  // wrangler.toml has no bucket by default, because accounts without R2 couldn't deploy it.
+  const needsBucket = Array.isArray(r2_buckets) && !r2_buckets.some(({ binding }) => binding === "FILES");
+  return {
+    ...rest,
+    vars: Object.fromEntries(Object.entries(vars).filter(([name]) => isLocal(name))),
+    r2_buckets: needsBucket ? [...r2_buckets, { binding: "FILES", bucket_name: "troika-files" }] : r2_buckets,
+  };
+}
+
+/** Writes the copy next to the original, so that relative paths and `.dev.vars` still apply. */
+function writeLocalCopy(original: string, config: RawConfig): LocalConfiguration {
+  const read = (name: string): NodeJS.Dict<string> | undefined =>
+    readVariables(join(dirname(original), name));
+  const { CLOUDFLARE_ENV: selected = "" } = {
+    ...read(".env"),
+    ...read(".env.local"),
+    ...process.env,
+  } as NodeJS.Dict<string>;
+  const devVars = (selected && read(`.dev.vars.${selected}`)) || read(".dev.vars") || {};
+  const local = withoutProduction(config, devVars);
+  if (local.env)
+    local.env = Object.fromEntries(
+      Object.entries(local.env).map(([name, section]) => [name, withoutProduction(section, devVars)]),
+    );
+  const path = join(dirname(original), ".local.wrangler.toml");
+  replaceFile(path, stringify(local));
+  const url = devVars.S3_URL ?? (local.env?.[selected] ?? local).vars?.S3_URL;
+  return { path, bucketUrl: url ? String(url) : undefined };
+}

@@ -1,0 +1,60 @@
+/** Production's settings in wrangler.toml don't reach the local cluster. production-settings.system.test.ts runs such a cluster. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parse } from "smol-toml";
+import { expect, onTestFinished, test } from "vitest";
+import { localConfiguration } from "../../cli/project/local-configuration.ts";
+
+const BASE = `build = { command = "node src/dashboard/build.ts" }
+durable_objects.bindings = [{ name = "REPLICA", class_name = "Replica" }]`;
+const BUCKET = "http://127.0.0.1:1/production";
+const KEYS = 'S3_ACCESS_KEY_ID=id\r\nexport S3_SECRET_ACCESS_KEY = "key"\r\n';
+
+async function localCopy(settings: string, files: Record<string, string | Buffer> = {}) {
+  const root = mkdtempSync(join(tmpdir(), "troika-local-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const [name, content] of Object.entries({ "wrangler.toml": `${BASE}\n${settings}\n`, ...files }))
+    writeFileSync(join(root, name), content);
+  const { path, bucketUrl } = await localConfiguration(root, root);
+  return { text: readFileSync(path, "utf8"), bucketUrl };
+}
+
+test.for([
+  'routes = [{ pattern = "production.example", custom_domain = true }]',
+  'route = "production.example/*"',
+  '[[env.live.routes]]\npattern = "production.example"',
+  '[dev]\nhost = "production.example"',
+  `[vars]\nS3_URL = "${BUCKET}"\nS3_ACCESS_KEY_ID = "id"`,
+  ...["TROIKA_TOKENS", "TROIKA_TOKENS_2", "PEERS", "PEER_SECRET", "LOCATION_HINTS"].map(
+    (name) => `vars.${name} = "production"`,
+  ),
+])("omits %j", async (settings) => {
+  expect(await localCopy(settings)).toEqual({
+    text: expect.not.stringContaining("production"),
+    bucketUrl: undefined,
+  });
+});
+
+test("keeps other settings and buckets", async () => {
+  const { text } = await localCopy('vars.LEASE_MS = 900\nr2_buckets = [{ binding = "OTHER" }]');
+  expect(parse(text)).toMatchObject({
+    vars: { LEASE_MS: 900 },
+    r2_buckets: [{ binding: "OTHER" }, { binding: "FILES" }],
+  });
+});
+
+test.for(["utf8", "utf16le"] as const)(
+  "keeps and reports a bucket whose keys are in .dev.vars (%s)",
+  async (encoding) => {
+    const copy = await localCopy(`vars.S3_URL = "${BUCKET}"`, {
+      ".dev.vars": Buffer.from(`\uFEFF${KEYS}`, encoding),
+    });
+    expect(copy).toEqual({ text: expect.stringContaining(BUCKET), bucketUrl: BUCKET });
+  },
+);
+
+test("reports the bucket of the selected environment", async () => {
+  const files = { ".env": "CLOUDFLARE_ENV=live", ".dev.vars.live": KEYS };
+  expect((await localCopy(`env.live.vars.S3_URL = "${BUCKET}"`, files)).bucketUrl).toBe(BUCKET);
+});
