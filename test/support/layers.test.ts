@@ -2,14 +2,15 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import configuration from "../../vitest.config.ts";
+import { layerOf } from "./layers.ts";
 import { SLOWEST } from "./slowest-first.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
-test("CI runs every test file", () => {
+test("the full CI run includes every test file", () => {
   const scripts: Record<string, string> = manifest.scripts;
   const commands = Array.from(
-    readFileSync(new URL(".ci/run", ROOT), "utf8").matchAll(/^tests (\S+)(.*)/gm),
+    readFileSync(new URL(".ci/run", ROOT), "utf8").matchAll(/^ *tests (\S+)(.*)/gm),
     ([, script = "", more]) => `${scripts[script]} ${more}`,
   );
   const prefixes = commands.flatMap((command) => command.match(/(?<=--project='?)\w+(?=\*)/g) ?? []);
@@ -30,4 +31,17 @@ test("CI runs every test file", () => {
 
 test("the files that start first exist", () => {
   expect(SLOWEST.filter((file) => !existsSync(new URL(file, ROOT)))).toEqual([]);
+});
+
+const SLOW = readFileSync(new URL(".ci/slow-tests", ROOT), "utf8").match(/^[^#\n].*/gm) ?? [];
+
+test("each slow file exists and is listed once", () => {
+  const files = globSync("{test,bench/test}/**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules"] });
+  // Vitest selects files by substring, so an entry must not match any other file either.
+  const selected = files.filter((file) => SLOW.some((entry) => file.includes(entry)));
+  expect(selected.toSorted()).toEqual(SLOW.toSorted());
+});
+
+test("no file of `npm test` is listed as slow", () => {
+  expect(SLOW.filter((file) => ["unit", "smoke"].includes(layerOf(file)))).toEqual([]);
 });
