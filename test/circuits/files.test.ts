@@ -66,7 +66,7 @@ test("a calculator of circom 2.0.0, which lacks getInputSize, must be compiled a
   code.write("_", code.indexOf("getInputSize"));
   const error = await loadCalculator(code).catch((error: unknown) => error);
   expect(error).toBeInstanceOf(BadFile);
-  expect(String(error)).toContain("compile the circuit again");
+  expect(String(error)).toContain("2.0.3 or later");
 });
 
 describe("the faster exponentiation", () => {
@@ -156,7 +156,9 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
       { ...rest, typo: 1 },
       { ...rest, gone, typo: 1 },
     ]) {
-      expect(() => calculator.calculate(readSignals(input, "input"))).toThrow("input.typo is not an input");
+      expect(() => calculator.calculate(readSignals(input, "input"))).toThrow(
+        expect.objectContaining({ mistake: { type: "unknown", name: "typo" } }),
+      );
     }
   });
 });

@@ -201,10 +201,10 @@ describe("an error names the signal and no private value", () => {
   const secret = "987654321987";
   test.each([
     [caseInput("mul-secret-hex.json"), {}, /input\.s is not a whole number/],
-    [{ p: 1, s: 13 }, {}, /Assert Failed.*template T_0 line: 2/],
-    [{ p: 1, s: [secret, 1] }, {}, /input\.s does not have 1 number, but 2/],
-    [{ p: 1, t: secret }, {}, /input\.t is not an input/],
-    [{ p: 1 }, {}, /input does not have 2 numbers, but 1/],
+    [{ p: 1, s: 13 }, {}, /constraint failed in template T, line 2/],
+    [{ p: 1, s: [secret, 1] }, {}, /s needs 1 value, but has 2/],
+    [{ p: 1, t: secret }, {}, /has no input "t"/],
+    [{ p: 1 }, {}, /missing "s"/],
     [{ p: 1, s: secret }, { expect: { o: 5 } }, /public signal o has another value/],
   ])("%j %j fails in its first attempt", async (input, more, message) => {
     const task = await prove("mul", input, more);

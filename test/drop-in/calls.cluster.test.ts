@@ -115,9 +115,7 @@ test("an input that is too large for a task reaches the pool", async () => {
   // The pool takes the padding for a signal, which it can do only once it has the whole input.
   const input = { p: 2, s: 3, padding: Array(100_000).fill(10n ** 20n) };
   vi.stubEnv("TROIKA_SEAL", "off");
-  await expect(groth16.fullProve(input, wasm, zkey)).rejects.toThrow(
-    "padding is not an input of the circuit",
-  );
+  await expect(groth16.fullProve(input, wasm, zkey)).rejects.toThrow('has no input "padding"');
 });
 
 test("a number above 2^53 is the integer that JavaScript has, as in snarkjs", async () => {

@@ -62,9 +62,7 @@ test("the file `input` adds private signals, and may repeat those of the task", 
 
 test("a field that is no signal is named as such, also if its value is no number", async () => {
   const run = (input: object) => threads.run({ ...mul, input });
-  await expect(run({ id: "user-1", p: 2, s: 3 })).rejects.toMatchObject(
-    invalid("input.id is not an input of the circuit"),
-  );
+  await expect(run({ id: "user-1", p: 2, s: 3 })).rejects.toMatchObject(invalid('mul has no input "id"'));
   await expect(run({ p: 2, s: "three" })).rejects.toMatchObject(invalid("input.s is not a whole number"));
 });
 

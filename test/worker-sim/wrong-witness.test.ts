@@ -1,6 +1,6 @@
-/** What one attempt makes of a task whose witness file yields no proof. The cluster's part is in second-opinion.test.ts. */
+/** What one attempt makes of a task whose witness file or wasm yields no proof. The cluster's part is in second-opinion.test.ts. */
 import { createHash, randomUUID } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspect } from "node:util";
@@ -15,7 +15,7 @@ import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
 import { violatedGates } from "../../worker-sim/prover/plonk/gates.ts";
 import { createProver } from "../../worker-sim/prover/prover.ts";
 import type { ProofJob } from "../../worker-sim/prover/witness.ts";
-import { CIRCUITS, circuitFiles, SCHEMES } from "../circuits/index.ts";
+import { CIRCUITS, type CircuitName, circuitFiles, SCHEMES } from "../circuits/index.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
 import { changeOrders, corruptProofs, withFlippedBit } from "./faulty-machine.ts";
 
@@ -135,5 +135,105 @@ test.each(SCHEMES.filter(({ protocol }) => protocol !== "groth16"))(
         await violatedGates(zkey, await readProvingKey(zkey), await readWitness(path, 0)),
       ).toBeUndefined();
     }
+  },
+);
+
+test("snarkjs runs only in the first attempt at a wrong witness", async () => {
+  const witness = served(withFlippedBit(await witnessOf("mul"), 0));
+  const job = { circuit: "groth16-bn128", task_id: randomUUID(), input: {}, files: { witness } };
+  let runs = 0;
+  const prove = () => prover.prove(job, { beforeSnarkjs: async () => void runs++ });
+  await expect(prove()).rejects.toMatchObject({ code: "invalid-input" });
+  await expect(prove()).rejects.toMatchObject({ code: "invalid-input" });
+  expect(runs).toBe(1);
+});
+
+/** Returns a wasm with a custom section that gives it a new hash, so that tests don't share cached state. */
+function uniqueWasm(name: CircuitName, bytes = 50_000): Buffer {
+  const code = readFileSync(circuitFiles(name).wasm);
+  const size = bytes - code.length - 4;
+  const header = [0, (size & 127) | 128, ((size >> 7) & 127) | 128, size >> 14, 0];
+  return Buffer.concat([code, Buffer.from(header), Buffer.alloc(size - 1, randomUUID())]);
+}
+
+/** Registers this wasm with the proving key of `mul`. */
+function withWasm(name: CircuitName, scheme?: (typeof SCHEMES)[number]) {
+  const wasm = served(uniqueWasm(name));
+  const zkey = served(readFileSync(circuitFiles("mul", scheme).zkey));
+  const signals = [{ name: "product" }, { name: "p" }];
+  prover.add({
+    source: "registered",
+    name,
+    vk_hash: "",
+    system: "groth16",
+    signals,
+    artifacts: { wasm, zkey },
+  });
+  const snarkjs = { runs: 0 };
+  const prove = (more: Partial<ProofJob> = {}): Promise<unknown> =>
+    prover
+      .prove(
+        { circuit: name, task_id: randomUUID(), input: CIRCUITS.mul.input, ...more },
+        { beforeSnarkjs: async () => void snarkjs.runs++ },
+      )
+      .catch((error) => error);
+  return { wasm, snarkjs, prove };
+}
+
+test.each([
+  ["mul2", "groth16"],
+  ["mul2", "plonk"],
+  ["mul3", "groth16"],
+] as const)(
+  "the wasm of %s with another circuit's %s key is confirmed as a mismatch only once",
+  async (name, protocol) => {
+    const { prove, snarkjs } = withWasm(name, { protocol, curve: "bn128" });
+    for (let task = 0; task < 3; task++)
+      expect(await prove()).toMatchObject({ code: "wasm-mismatch", fault: "task", retryable: false });
+    expect(snarkjs.runs).toBe(1);
+    expect(rejections).toHaveLength(1);
+  },
+);
+
+test("a mismatched wasm doesn't fail a task that another pool's witness command can prove", async () => {
+  const error = await withWasm("mul2").prove({ calculators: ["native"] });
+  expect(error).toMatchObject({ code: "no-proof", retryable: true });
+});
+
+/** Replaces a cached file without changing its size or time, as a failing disk would. */
+function overwrite(path: string, content: Buffer): void {
+  chmodSync(path, 0o600);
+  writeFileSync(path, content);
+  utimesSync(path, 0, 0);
+}
+
+// The wasm of mul2 calculates a wrong witness, and that of nopub rejects the input.
+test.each(["mul2", "nopub"] as const)(
+  "a cached wasm that has turned into %s is downloaded again",
+  async (other) => {
+    const { wasm, prove } = withWasm("mul");
+    overwrite(await cache.take(wasm), uniqueWasm(other));
+    expect(await prove()).toMatchObject({ code: "key-mismatch", fault: "machine", retryable: true });
+    expect(await prove()).toMatchObject({ public_inputs: ["6", "2"] });
+    expect(rejections).toEqual([]);
+  },
+);
+
+test.each(["mul2", "nopub"] as const)(
+  "a loaded calculator that has turned into %s fails no attempt",
+  async (other) => {
+    const { wasm, prove, snarkjs } = withWasm("mul");
+    const path = await cache.take(wasm);
+    const original = readFileSync(path);
+    overwrite(path, uniqueWasm(other));
+    const { input } = CIRCUITS[other === "mul2" ? "mul" : other];
+    const job = { circuit: "mul", task_id: "load", input, files: { wasm: path, zkey: "" } };
+    await prover.writeWitness(
+      { ...job, witness_file: join(folder, "load.wtns") },
+      new AbortController().signal,
+    );
+    overwrite(path, original);
+    expect(await prove()).toMatchObject({ public_inputs: ["6", "2"] });
+    expect(snarkjs.runs).toBe(0);
   },
 );

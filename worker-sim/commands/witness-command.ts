@@ -6,7 +6,7 @@ import { withQuotedIntegers } from "../../src/proofs/signal-input.ts";
 import { BadFile, misfit, readProvingKey, readWitness, type Witness } from "../prover/binary-files.ts";
 import { assertExpected } from "../prover/expected-signals.ts";
 import type { ThreadProver } from "../prover/prover.ts";
-import { noWitnessError, ProverError } from "../prover/prover-error.ts";
+import { invalidInput, ProverError } from "../prover/prover-error.ts";
 import type { ThreadJob } from "../prover/thread-job.ts";
 import { failureOf, type StepEnded, timeLimitText } from "./command-failure.ts";
 import { filled } from "./placeholders.ts";
@@ -77,7 +77,7 @@ export async function calculateWitness({
   const failure = failureOf(ended, { ...command, run: command.witness }, limit, "witness") ?? ended.flaw;
   // A script around the calculator can hide its exit code, so a missing witness is explained in the same way.
   const witness = await (failure ? Promise.reject(failure) : read()).catch((error: unknown) => {
-    throw circomFailure(job.circuit, ended) ?? error;
+    throw circomFailure(ended) ?? error;
   });
 
   const other_field =
@@ -101,7 +101,7 @@ function readCalculated(path: string, public_count: number): Promise<Witness> {
   });
 }
 
-function circomFailure(circuit: string, ended: CommandEnded): ProverError | undefined {
+function circomFailure(ended: CommandEnded): ProverError | undefined {
   const { stdout, stderr, stopped, signal, code } = ended;
   if (stopped !== undefined) return undefined;
   const output = `${stdout}\n${stderr}`;
@@ -111,9 +111,9 @@ function circomFailure(circuit: string, ended: CommandEnded): ProverError | unde
       "The calculator cannot open its .dat file. Keep that file beside the calculator, and name the calculator by its path.",
     );
   if (signal === DIVIDED_BY_ZERO.signal || code === DIVIDED_BY_ZERO.code || DIVIDED_BY_ZERO.line.test(stderr))
-    return noWitnessError(circuit, "the calculator has divided by zero");
+    return invalidInput("the calculator has divided by zero");
   const [line] = BAD_INPUT.flatMap((pattern) => pattern.exec(output) ?? []);
   if (line === undefined) return undefined;
   const hint = line.endsWith("not found") ? ". The input has a name that the circuit lacks" : "";
-  return noWitnessError(circuit, line + hint);
+  return invalidInput(line + hint);
 }

@@ -15,6 +15,7 @@ export const INTERRUPTED: readonly string[] = [
 const FINAL: readonly string[] = [
   "invalid-input",
   "wrong-registration",
+  "wasm-mismatch",
   "input-gone",
   "envelope-unreadable",
   "envelope-invalid",

@@ -3,7 +3,7 @@
 // so that nothing of one task stays in the memory of the next.
 
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import { InvalidField, type SignalValues, toElement, wrongLength } from "../../src/proofs/signal-input.ts";
+import { type SignalValues, toElement } from "../../src/proofs/signal-input.ts";
 import {
   BadFile,
   ELEMENT_BYTES,
@@ -17,7 +17,7 @@ import { withFastExponentiation } from "./calculator-code.ts";
 declare const WebAssembly: {
   compile(code: Uint8Array): Promise<object>;
   readonly Instance: new (module: object, imports: object) => { readonly exports: Exports };
-  readonly Module: { exports(module: object): readonly { readonly name: string }[] };
+  readonly Module: Record<"exports" | "imports", (module: object) => readonly { readonly name: string }[]>;
   readonly RuntimeError: ErrorConstructor;
 };
 
@@ -45,11 +45,32 @@ const OUT_OF_MEMORY = 5;
 export class NoWitness extends Error {}
 class UnknownSignal extends Error {}
 
+type SignalMistake =
+  | { readonly type: "unknown"; readonly name: string }
+  | { readonly type: "length"; readonly name: string; readonly expected: number; readonly found: number }
+  | { readonly type: "total"; readonly expected: number; readonly found: number };
+
+/** The input's signals aren't those of the circuit. input-errors.ts turns this into a message for users. */
+export class WrongSignals extends Error {
+  readonly mistake: SignalMistake;
+  /** The names of the signals in the input. */
+  readonly names: readonly string[];
+
+  constructor(mistake: SignalMistake, names: Iterable<string>) {
+    super(JSON.stringify(mistake));
+    this.mistake = mistake;
+    this.names = [...names];
+  }
+}
+
+/** Receives each line that the circuit prints with `log()`. Such lines usually contain private values. */
+export type OnLog = (line: string) => void;
+
 export interface Calculator extends WitnessShape {
   /** The number of values in an input. */
   readonly input_size: number;
-  /** Returns a `.wtns` file. Throws `InvalidField`, `NoWitness`, or `RangeError` if there is too little memory. */
-  calculate(signals: SignalValues): Uint8Array;
+  /** Returns a `.wtns` file. Throws `WrongSignals`, `NoWitness`, or `RangeError` if there is too little memory. */
+  calculate(signals: SignalValues, onLog?: OnLog): Uint8Array;
   /** Returns a function that says where an input is, and undefined for other names. */
   locator(public_count: number): (name: string) => InputPlace | undefined;
 }
@@ -68,24 +89,38 @@ function hashOf(name: string): readonly [high: number, low: number] {
   return [Number(hash >> 32n), Number(hash & 0xffffffffn)];
 }
 
-function instantiate(module: object) {
+/** Returns the imports that implement `log()`. A calculator sends each argument separately, and then a newline. */
+function logImports(module: object, onLog: OnLog, message: () => string, element: () => Uint8Array) {
+  // In early versions of circom 2, `log()` takes a single number and sends no newline.
+  const sendsNewlines = WebAssembly.Module.imports(module).some(({ name }) => name === "writeBufferMessage");
+  const parts: string[] = [];
+  const add = (part: string) => (part === "\n" ? onLog(parts.splice(0).join(" ")) : parts.push(part));
+  return {
+    writeBufferMessage: () => add(message()),
+    showSharedRWMemory: () => (sendsNewlines ? add : onLog)(String(bytesToNumberLE(element()))),
+  };
+}
+
+function instantiate(module: object, onLog?: OnLog) {
   const trace: string[] = [];
   const ignore = () => {};
-  const printErrorMessage = () => {
-    let line = "";
-    for (let code = wasm.getMessageChar(); code !== 0; code = wasm.getMessageChar())
-      line += String.fromCharCode(code);
-    trace.push(line.trim());
+  const message = (): string => {
+    const bytes: number[] = [];
+    for (let code = wasm.getMessageChar(); code !== 0; code = wasm.getMessageChar()) bytes.push(code);
+    return Buffer.from(bytes).toString();
   };
+  const printErrorMessage = () => void trace.push(message().trim());
   const exceptionHandler = (code: number) => {
     if (code === SIGNAL_NOT_FOUND) throw new UnknownSignal();
-    if (code === OUT_OF_MEMORY) throw new RangeError("the witness calculator has not enough memory");
-    const what = code === ASSERT_FAILED ? "Assert Failed." : `The witness calculator reports error ${code}.`;
+    if (code === OUT_OF_MEMORY) throw new RangeError("the witness calculator ran out of memory");
+    const what = code === ASSERT_FAILED ? "Assert Failed." : `error ${code}.`;
     throw new NoWitness(`${what} ${trace.join("\n")}`.trim());
   };
-  const logging = { writeBufferMessage: ignore, showSharedRWMemory: ignore, printDebug: ignore };
+  const logging = onLog
+    ? logImports(module, onLog, message, () => shared())
+    : { writeBufferMessage: ignore, showSharedRWMemory: ignore };
   const wasm: Exports = new WebAssembly.Instance(module, {
-    runtime: { ...logging, printErrorMessage, exceptionHandler },
+    runtime: { ...logging, printDebug: ignore, printErrorMessage, exceptionHandler },
   }).exports;
   wasm.init(0);
   let view = new Uint8Array();
@@ -114,15 +149,17 @@ function instantiate(module: object) {
   };
 }
 
-function calculate(module: object, shape: WitnessShape, signals: SignalValues): Uint8Array {
-  const { wasm, set, element } = instantiate(module);
+function calculate(module: object, shape: WitnessShape, signals: SignalValues, onLog?: OnLog): Uint8Array {
+  const { wasm, set, element } = instantiate(module, onLog);
   let given = 0;
   for (const { length } of signals.values()) given += length;
-  const wrongTotal = () => wrongLength("input", wasm.getInputSize(), given);
-  const unknown = (name: string) => new InvalidField(`input.${name}`, "is not an input of the circuit");
+  const wrong = (mistake: SignalMistake) => new WrongSignals(mistake, signals.keys());
+  const wrongTotal = () => wrong({ type: "total", expected: wasm.getInputSize(), found: given });
+  const unknown = (name: string) => wrong({ type: "unknown", name });
   for (const [name, { length }] of signals) {
     const size = wasm.getInputSignalSize?.(...hashOf(name)) ?? length;
-    if (size !== length) throw size > 0 ? wrongLength(`input.${name}`, size, length) : unknown(name);
+    if (size !== length)
+      throw size > 0 ? wrong({ type: "length", name, expected: size, found: length }) : unknown(name);
   }
   if (given !== wasm.getInputSize()) {
     const locate = locator(module, 0);
@@ -169,20 +206,26 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
 
 /**
  * Returns undefined for a calculator of circom 1, which only snarkjs can run.
+ * @param original Compiles the code exactly as circom wrote it, without our optimizations.
  * @throws {BadFile}
  */
-export async function loadCalculator(code: Uint8Array): Promise<Calculator | undefined> {
-  const module = await WebAssembly.compile(withFastExponentiation(code)).catch((error: unknown) => {
-    if (error instanceof RangeError) throw error;
-  });
+export async function loadCalculator(
+  code: Uint8Array,
+  { original = false }: { readonly original?: boolean } = {},
+): Promise<Calculator | undefined> {
+  const module = await WebAssembly.compile(original ? code : withFastExponentiation(code)).catch(
+    (error: unknown) => {
+      if (error instanceof RangeError) throw error;
+    },
+  );
   const names = module ? WebAssembly.Module.exports(module).map(({ name }) => name) : [];
   if (names.includes("getSignalOffset32")) return undefined;
   if (!module || !names.includes("setInputSignal")) {
-    throw new BadFile("is not the witness calculator of a circuit: circom writes it with `--wasm`");
+    throw new BadFile("is not a witness calculator. `circom --wasm` writes one to NAME_js/NAME.wasm");
   }
   if (!names.includes("getInputSize")) {
     throw new BadFile(
-      "was compiled by an early circom 2, such as 2.0.0: compile the circuit again with circom 2.0.3 or later",
+      "was compiled by an early circom 2, such as 2.0.0. Recompile the circuit with circom 2.0.3 or later",
     );
   }
   const { wasm, shared } = instantiate(module);
@@ -191,7 +234,7 @@ export async function loadCalculator(code: Uint8Array): Promise<Calculator | und
   return {
     ...shape,
     input_size: wasm.getInputSize(),
-    calculate: (signals) => calculate(module, shape, signals),
+    calculate: (signals, onLog) => calculate(module, shape, signals, onLog),
     locator: (public_count) => locator(module, public_count),
   };
 }

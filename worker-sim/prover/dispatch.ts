@@ -3,8 +3,9 @@
 // An invalid proof of the built-in prover means a wrong witness or a fault of its arithmetic. Only a second proof, by snarkjs, can
 // tell which. If snarkjs succeeds, it makes all later proofs with that key. If it fails too, it is not asked about that task again.
 //
-// A faulty machine makes both provers fail too. So a job with `diagnose` always gets two proofs, both by snarkjs if the built-in prover
-// can't be used, and its result has a fingerprint only if they fail in exactly the same way.
+// A faulty machine makes both provers fail too. So the result of a job with `diagnose` has a fingerprint only if two proofs have failed
+// in exactly the same way. One of them is by snarkjs, possibly in an earlier attempt, unless the circuit's files are known not to match.
+// If the built-in prover can't be used, snarkjs makes both.
 //
 // If the failed proof used derived points, the built-in prover first tries again without them. They are discarded only if that succeeds.
 
@@ -13,7 +14,7 @@ import type { LoadedKey } from "./built-in/protocols.ts";
 import type { SwitchOptions } from "./built-in/switches.ts";
 import { zkeyOf } from "./built-in-files.ts";
 import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "./prover-error.ts";
-import type { ThreadAnswer, ThreadJob, ThreadResult } from "./thread-job.ts";
+import type { ThreadAnswer, ThreadJob, ThreadResult, Unproved } from "./thread-job.ts";
 
 /** The dispatcher remembers this many tasks whose failure snarkjs has confirmed, and then forgets the oldest. */
 const CONFIRMED_MAX = 100_000;
@@ -54,10 +55,15 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
   /** The paths of the keys that the built-in prover does not accept, or at which it has failed. */
   const for_snarkjs = new Map<string, "unsuited" | "failed">();
   const confirmed = new Set<string>();
+  /** The fingerprint on which two proofs have agreed, by task, oldest first. */
+  const diagnosed = new Map<string, string>();
   const triesBuiltIn = (zkey: string) => !options.off && !for_snarkjs.has(zkey);
 
-  async function ask(...order: Parameters<RunOnThread>): Promise<Exclude<ThreadAnswer, { type: "failed" }>> {
-    const answer = await runOnThread(...order);
+  async function ask(
+    ...[job, ...rest]: Parameters<RunOnThread>
+  ): Promise<Exclude<ThreadAnswer, { type: "failed" | "miscalculated" }>> {
+    const answer = await runOnThread(job, ...rest);
+    if (answer.type === "miscalculated") return ask({ ...job, original_wasm: true }, ...rest);
     if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
     return answer;
   }
@@ -115,6 +121,20 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     if (confirmed.size > CONFIRMED_MAX) confirmed.delete(oldest);
   }
 
+  function isDiagnosed({ task_id }: ThreadJob, { fingerprint }: Unproved): boolean {
+    return fingerprint !== undefined && diagnosed.get(task_id) === fingerprint;
+  }
+
+  /** Combines two tries at a proof. If both have failed, the result keeps the fingerprint only if they agree on it. */
+  function compare(job: ThreadJob, made: Unproved, other: ThreadResult): ThreadResult {
+    if (other.type !== "unproved") return other;
+    const fingerprint = other.fingerprint === made.fingerprint ? made.fingerprint : undefined;
+    if (fingerprint === undefined) return { type: "unproved" };
+    const [oldest = ""] = diagnosed.set(job.task_id, fingerprint).keys();
+    if (diagnosed.size > CONFIRMED_MAX) diagnosed.delete(oldest);
+    return made;
+  }
+
   return {
     async run(job, signal, beforeSnarkjs) {
       if ((job.witness_file ?? job.signals_file ?? job.to_verify) !== undefined)
@@ -122,6 +142,13 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       const zkey = zkeyOf(job);
       const first = triesBuiltIn(zkey) ? await proveBuiltIn(job, signal) : undefined;
       if (first?.type === "proved") return first;
+      if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
+      if (first?.type === "unproved" && job.is_mismatched) {
+        // Reload the key, because a damaged copy in memory would also fail twice in the same way.
+        keys.forget(zkey);
+        const second = await proveBuiltIn(job, signal);
+        if (second !== undefined) return compare(job, first, second);
+      }
       if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);
       const is_fallback = triesBuiltIn(zkey) || for_snarkjs.get(zkey) === "failed";
       await beforeSnarkjs?.();
@@ -131,9 +158,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
         throw error;
       });
       if (made.type === "unproved") {
-        const other = first ?? (await runWithoutKey({ ...job, is_fallback }, signal));
-        if (other.type !== "unproved") return other;
-        return other.fingerprint === made.fingerprint ? made : { type: "unproved" };
+        if (first === undefined && isDiagnosed(job, made)) return made;
+        return compare(job, made, first ?? (await runWithoutKey({ ...job, is_fallback }, signal)));
       }
       // Of several fallbacks with one key, only the first reports the fault.
       if (triesBuiltIn(zkey)) {

@@ -1,5 +1,5 @@
 import type { Witness } from "./binary-files.ts";
-import { noWitnessError, ProverError } from "./prover-error.ts";
+import { invalidInput, ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";
 
 const ORDER =
@@ -14,11 +14,10 @@ export function assertExpected(
   if (wrong === undefined) return;
   const reason = `the public signal ${wrong.name} has another value than the task expects`;
   const is_misplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
-  if (!is_misplaced) throw noWitnessError(circuit, reason);
+  if (!is_misplaced) throw invalidInput(reason);
   // A calculator copies each input to its place, so only a witness that came with the task can be the caller's fault.
   if (task_files?.witness !== undefined)
-    throw noWitnessError(
-      circuit,
+    throw invalidInput(
       `${reason}. The witness has that value at another place, so the registration may have the wrong order. ${ORDER}`,
     );
   throw new ProverError(

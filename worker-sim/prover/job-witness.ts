@@ -1,5 +1,7 @@
 /** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
+import { createHash } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import {
   InvalidField,
@@ -12,10 +14,13 @@ import { ADDRESS_LIMIT } from "./address-space.ts";
 import { BadFile, readWitness, type Witness, witnessIn } from "./binary-files.ts";
 import { collectAfter } from "./built-in/garbage.ts";
 import { builtInContent, builtInFiles } from "./built-in-files.ts";
-import { type Calculator, loadCalculator, NoWitness } from "./calculator.ts";
+import { type Calculator, loadCalculator, NoWitness, WrongSignals } from "./calculator.ts";
+import { withLogFile } from "./circuit-log.ts";
+import { damagedCopy } from "./damaged-copy.ts";
 import { assertExpected } from "./expected-signals.ts";
+import { explainSignals, explainTrace } from "./input-errors.ts";
 import { joinedSignals, readInputFile } from "./input-file.ts";
-import { noWitnessError } from "./prover-error.ts";
+import { invalidInput } from "./prover-error.ts";
 import { loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import { witnessInput } from "./witness.ts";
@@ -28,8 +33,38 @@ const calculators = new Map<
   { readonly calculator: Calculator | undefined; readonly bytes: number }
 >();
 
-/** Throws `ProverError`, or `BadFile` for the circuit's wasm. */
+/** Returns the path of the registered wasm, if the job's witness comes from this thread's cached calculator. */
+function cachedWasmOf({ files, task_files, original_wasm }: ThreadJob): string | undefined {
+  return original_wasm || task_files?.witness !== undefined ? undefined : files?.wasm;
+}
+
+/**
+ * A damaged calculator could reject a valid input, so only the original wasm's rejection counts.
+ * Throws `ProverError`, or `BadFile` for the circuit's wasm.
+ */
 export async function witnessOf(job: ThreadJob): Promise<Witness> {
+  try {
+    return await expectedWitness(job);
+  } catch (error) {
+    const wasm = cachedWasmOf(job);
+    if (wasm === undefined || error instanceof RangeError) throw error;
+    const witness = await expectedWitness({ ...job, original_wasm: true });
+    calculators.delete(wasm);
+    return witness;
+  }
+}
+
+/** Checks whether the original wasm calculates a different witness. If so, it discards the cached calculator. */
+export async function isMiscalculated(job: ThreadJob, { file }: Witness): Promise<boolean> {
+  const wasm = cachedWasmOf(job);
+  if (wasm === undefined) return false;
+  const original = await expectedWitness({ ...job, original_wasm: true });
+  if (isDeepStrictEqual(original.file, file)) return false;
+  calculators.delete(wasm);
+  return true;
+}
+
+async function expectedWitness(job: ThreadJob): Promise<Witness> {
   const { circuit, task_files, expected = [] } = job;
   try {
     const witness =
@@ -41,8 +76,9 @@ export async function witnessOf(job: ThreadJob): Promise<Witness> {
     assertExpected(job, witness);
     return witness;
   } catch (error) {
-    if (!(error instanceof InvalidField || error instanceof NoWitness)) throw error;
-    throw noWitnessError(circuit, error.message);
+    if (error instanceof WrongSignals) throw invalidInput(explainSignals(circuit, error, job.inputs));
+    if (error instanceof NoWitness) throw invalidInput(explainTrace(error.message));
+    throw error instanceof InvalidField ? invalidInput(error.message) : error;
   }
 }
 
@@ -56,7 +92,7 @@ export async function writeSignals(
 ): Promise<void> {
   const signals = await signalsOf(job, (bytes) => withQuotedIntegers(parseExactJson(bytes))).catch(
     (error: unknown) => {
-      throw error instanceof InvalidField ? noWitnessError(job.circuit, error.message) : error;
+      throw error instanceof InvalidField ? invalidInput(error.message) : error;
     },
   );
   const entries = [...signals]
@@ -80,14 +116,25 @@ function asUnknownSignal(error: unknown, calculator: Calculator | undefined): un
   if (!(error instanceof InvalidField) || calculator === undefined) return error;
   const [, name] = /^(?:files\.)?input\.(.+)/s.exec(error.field) ?? [];
   if (name === undefined || calculator.locator(0)(name) !== undefined) return error;
-  return new InvalidField(error.field, "is not an input of the circuit");
+  return new WrongSignals({ type: "unknown", name }, []);
 }
 
-async function calculate(job: ThreadJob): Promise<Uint8Array> {
-  const { circuit, files } = job;
-  const { wasm } = files ?? builtInFiles(circuit);
-  if (wasm === undefined)
-    throw new InvalidField("files.witness", "is missing, and the circuit has no witness calculator");
+/** Reads the wasm again, and compiles exactly the bytes whose hash it has checked. */
+async function originalCalculator(
+  { circuit, wasm_sha256 }: ThreadJob,
+  wasm: string,
+): Promise<Calculator | undefined> {
+  const code = await readFile(wasm);
+  if (wasm_sha256 === undefined || createHash("sha256").update(code).digest("hex") === wasm_sha256)
+    return loadCalculator(code, { original: true });
+  calculators.delete(wasm);
+  throw await damagedCopy(wasm, `the wasm of ${circuit}`);
+}
+
+async function cachedCalculator(
+  { circuit, files }: ThreadJob,
+  wasm: string,
+): Promise<Calculator | undefined> {
   let kept = calculators.get(wasm);
   calculators.delete(wasm);
   if (kept === undefined) {
@@ -100,13 +147,21 @@ async function calculate(job: ThreadJob): Promise<Uint8Array> {
     kept = { calculator: await loadCalculator(code), bytes: code.length };
   }
   calculators.set(wasm, kept);
-  const { calculator } = kept;
+  return kept.calculator;
+}
+
+async function calculate(job: ThreadJob): Promise<Uint8Array> {
+  const { wasm } = job.files ?? builtInFiles(job.circuit);
+  if (wasm === undefined)
+    throw new InvalidField("files.witness", "is missing, and the circuit has no witness calculator");
+  const calculator = await (job.original_wasm ? originalCalculator : cachedCalculator)(job, wasm);
   const signals = await signalsOf(job).catch((error: unknown) =>
     Promise.reject(asUnknownSignal(error, calculator)),
   );
   // Each instance of a calculator holds its addresses until it is collected.
   if (ADDRESS_LIMIT !== undefined) collectAfter(Infinity);
-  return calculator?.calculate(signals) ?? calculateForCircom1(wasm, signals);
+  if (calculator === undefined) return calculateForCircom1(wasm, signals);
+  return withLogFile(job.log_file, (onLog) => calculator.calculate(signals, onLog));
 }
 
 async function calculateForCircom1(wasm: string, signals: SignalValues): Promise<Uint8Array> {

@@ -13,6 +13,7 @@ export type ProverErrorCode =
   | "invalid-input"
   | "input-unconfirmed"
   | "wrong-registration"
+  | "wasm-mismatch"
   | "prover-crashed"
   | "files-missing"
   | "input-gone"
@@ -69,7 +70,7 @@ export class ProverError extends Error {
 export function unsatisfiedKeyError(circuit: string): ProverError {
   return new ProverError(
     "no-proof",
-    `the witness does not satisfy the proving key of ${circuit}. A witness file has a wrong value, or the files are of different circuits, or one is damaged`,
+    `the witness does not satisfy the proving key of ${circuit}. Either the witness is wrong, or the circuit's files are damaged or come from different builds`,
   );
 }
 
@@ -79,6 +80,6 @@ export function isUnsatisfiedKey(error: unknown, circuit: string): boolean {
 }
 
 /** @param reason must not quote a value of the input */
-export function noWitnessError(circuit: string, reason: string): ProverError {
-  return new ProverError("invalid-input", `the circuit ${circuit} has no witness for it: ${reason}`);
+export function invalidInput(reason: string): ProverError {
+  return new ProverError("invalid-input", reason);
 }

@@ -1,19 +1,17 @@
 // Proves in worker threads, so that the main thread can send heartbeats, and a crash ends only one proof. Each thread proves one
 // task at a time. Runs only in Node.
 
-import { randomUUID } from "node:crypto";
-import { utimes } from "node:fs/promises";
+import { setMaxListeners } from "node:events";
 import { circuitsOf } from "../../src/proofs/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
-import { hashOf } from "../artifacts/fetch-file.ts";
-import { builtInFiles, zkeyOf } from "./built-in-files.ts";
+import { type ConfirmsWrongWitness, diagnosingProver } from "./diagnosis.ts";
 import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
 import { type Measured, ProverError } from "./prover-error.ts";
 import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
 import { filesOf, type RegisteredCircuit, threadJobOf } from "./registered-circuit.ts";
 import { assertReadableFiles, fetchTaskFiles } from "./task-files.ts";
-import type { TaskFiles, ThreadJob, ThreadResult } from "./thread-job.ts";
+import type { TaskFiles, ThreadJob } from "./thread-job.ts";
 import { type BuiltInOptions, startThreads, type Threads } from "./threads.ts";
 import type { Turn } from "./turn.ts";
 import { type ProofJob, validSecrets, witnessInput } from "./witness.ts";
@@ -93,11 +91,10 @@ export interface ProverOptions {
   readonly cache?: ArtifactCache;
   readonly rapidsnark?: Rapidsnark | undefined;
   readonly built_in?: BuiltInOptions;
-  /** Whether earlier attempts confirm that a task's witness is wrong. Without it, such a task fails as `no-proof`, and is retried. */
-  readonly confirmsWrongWitness?: (
-    job: ProofJob & { readonly fingerprint: string },
-    signal: AbortSignal,
-  ) => Promise<boolean>;
+  /** Without it, a wrong witness or a mismatched wasm fails as `no-proof`, and the task is retried. */
+  readonly confirmsWrongWitness?: ConfirmsWrongWitness;
+  /** Where to write the `log()` output of registered circuits. It contains private values, so only `--try` sets this. */
+  readonly logFile?: string;
 }
 
 const known = circuitsOf({ bench: true });
@@ -114,13 +111,18 @@ export function createProver({
   rapidsnark,
   built_in,
   confirmsWrongWitness,
+  logFile,
 }: ProverOptions): ThreadProver {
   const served = circuits.flatMap((name) => known.get(name) ?? []);
   if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
   const registered = new Map<string, RegisteredCircuit>();
   const zkeys = new Map<string, string>();
-  const { run, triesBuiltIn, forget, close } = startThreads(threads, thread_cores, built_in);
+  const { run: runJob, triesBuiltIn, forget, close } = startThreads(threads, thread_cores, built_in);
+  const run: Threads["run"] = (job, ...rest) =>
+    runJob(logFile && job.wasm_sha256 ? { ...job, log_file: logFile, original_wasm: true } : job, ...rest);
+  const proveOrBlame = confirmsWrongWitness && diagnosingProver({ run, forget }, confirmsWrongWitness);
   const over = new AbortController();
+  setMaxListeners(0, over.signal);
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);
 
@@ -144,76 +146,6 @@ export function createProver({
     }
     zkeys.set(name, zkey);
     return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files };
-  }
-
-  /** Whether this machine can prove a witness that is known to be right. The circuit is tiny, so it needs no memory reservation. */
-  async function passesSelfTest(signal: AbortSignal): Promise<boolean> {
-    const [circuit, input] = ["preimage", { preimage: ["1", "2"], context: "3" }];
-    const job = { circuit, task_id: randomUUID(), input, files: builtInFiles(circuit) };
-    return run(job, signal).then(
-      ({ type }) => type === "proved",
-      (error: unknown) => (error instanceof ProverError ? false : Promise.reject(error)),
-    );
-  }
-
-  /** Throws `ProverError` unless the key and the task's witness on this machine's disk still have their hashes. */
-  async function assertIntact(order: ThreadJob, witness_sha256: string, signal: AbortSignal): Promise<void> {
-    const { circuit, task_files } = order;
-    const zkey = zkeyOf(order);
-    const sha256Of = async (path: string) => (await hashOf(path, signal)).digest("hex");
-    if ((await sha256Of(zkey)) !== registered.get(circuit)?.artifacts.zkey?.sha256) {
-      forget(zkey);
-      // A new modification time makes the cache check the file, and download it again.
-      await utimes(zkey, new Date(), new Date());
-      throw new ProverError(
-        "key-mismatch",
-        `this machine's copy of the proving key of ${circuit} is damaged`,
-      );
-    }
-    if ((await sha256Of(task_files?.witness ?? "")) !== witness_sha256)
-      throw new ProverError("files-missing", "this machine's copy of the task's witness is damaged");
-  }
-
-  /**
-   * Proves a task that brings its witness. A wrong witness must be reported as `invalid-input`, because the cluster takes several `no-proof`
-   * in a row for a broken machine. That ends the task, so the machine is blamed unless there is evidence against the witness.
-   */
-  async function proveOrBlame(
-    job: ProofJob,
-    order: ThreadJob,
-    witness_sha256: string,
-    { signal = over.signal, beforeSnarkjs }: ProveOptions,
-  ): Promise<ThreadResult> {
-    const { circuit } = job;
-    const answer = await run({ ...order, diagnose: true }, signal, beforeSnarkjs).catch(
-      async (error: unknown) => {
-        if (error instanceof ProverError && !error.retryable)
-          await assertIntact(order, witness_sha256, signal);
-        throw error;
-      },
-    );
-    if (answer.type !== "unproved") return answer;
-    await assertIntact(order, witness_sha256, signal);
-    const { fingerprint } = answer;
-    if (fingerprint === undefined) {
-      // The loaded copy of the key may be what is damaged.
-      forget(zkeyOf(order));
-      throw new ProverError(
-        "prover-crashed",
-        `two proofs of ${circuit} failed, but not as they would for a wrong witness. This machine may be faulty, or the circuit may be registered with a damaged key`,
-      );
-    }
-    if (!(await passesSelfTest(signal)))
-      throw new ProverError(
-        "prover-crashed",
-        `this machine found no valid proof of ${circuit}, and also failed to prove a built-in circuit`,
-      );
-    const verdict = `the task's witness does not satisfy the proving key of ${circuit}`;
-    if (await confirmsWrongWitness?.({ ...job, fingerprint }, signal))
-      throw new ProverError("invalid-input", verdict);
-    throw new ProverError("input-unconfirmed", `${verdict}. Another attempt will confirm that`, {
-      fault: "machine",
-    });
   }
 
   const prover: ThreadProver = {
@@ -258,10 +190,14 @@ export function createProver({
       const proved =
         rapidsnark && (await withProgram((ending) => proveNatively(rapidsnark, run, order, ending), signal));
       if (proved !== undefined) return proved;
-      const witness_sha256 = order.task_files && confirmsWrongWitness && hashes?.get("witness");
-      const answer = await (witness_sha256 === undefined
-        ? run(order, signal, beforeSnarkjs)
-        : proveOrBlame(job, order, witness_sha256, { ...(signal && { signal }), beforeSnarkjs }));
+      const answer = await (proveOrBlame?.({
+        job,
+        order,
+        zkeySha256: own?.artifacts.zkey?.sha256,
+        witnessSha256: order.task_files && hashes?.get("witness"),
+        signal: signal ?? over.signal,
+        beforeSnarkjs,
+      }) ?? run(order, signal, beforeSnarkjs));
       if (answer.type !== "proved") throw new Error(`a thread answered ${answer.type}`);
       const { proof, public_inputs, duration_ms } = answer;
       return { proof, public_inputs, duration_ms };

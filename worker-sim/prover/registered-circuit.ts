@@ -34,6 +34,7 @@ export const registeredCircuit = z.object({
   signals: z
     .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
     .default([]),
+  inputs: z.array(z.object({ name: z.string(), count: z.number() })).optional(),
   /** Only a Noir program has these three: its ABI, bb's verifier target, and the size of its circuit. */
   abi: z.custom<Abi>().optional(),
   target: z.string().optional(),
@@ -77,6 +78,8 @@ export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: C
     task_id: job.task_id,
     input: inputOf(circuit, job),
     ...(files && { files }),
+    wasm_sha256: circuit.artifacts.wasm?.sha256,
+    inputs: circuit.inputs,
     expected,
   };
 }

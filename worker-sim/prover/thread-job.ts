@@ -1,5 +1,6 @@
 /** The messages between the main thread and a proving thread. */
 
+import type { ListedInput } from "../../src/proofs/input-list.ts";
 import type { HelpLink } from "./built-in/helpers.ts";
 import type { LoadedKey, ProofSizes } from "./built-in/protocols.ts";
 import type { CircuitFiles } from "./built-in-files.ts";
@@ -22,6 +23,14 @@ export interface ThreadProof {
 export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input"> {
   /** Paths of the files of a registered circuit. Those of built-in circuits are in this project. */
   readonly files?: CircuitFiles;
+  /** The registered hash of `files.wasm`. */
+  readonly wasm_sha256?: string | undefined;
+  /** Bypasses the thread's cached calculator: the wasm is read, hashed and compiled again, unmodified. */
+  readonly original_wasm?: boolean;
+  /** Where to write the circuit's `log()` output. Only `--try` sets this, together with `original_wasm`. */
+  readonly log_file?: string;
+  /** The circuit's input list, for error messages. */
+  readonly inputs?: readonly ListedInput[] | undefined;
   /** Path of a Noir program, whose witness the thread writes to `witness_file`. */
   readonly noir?: string;
   readonly task_files?: TaskFiles | undefined;
@@ -45,6 +54,8 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly is_fallback?: boolean;
   /** If the job yields no valid proof, its result is `Unproved` with a fingerprint, instead of an error. */
   readonly diagnose?: boolean;
+  /** The wasm and the zkey are known not to match, so a diagnosis doesn't need snarkjs. */
+  readonly is_mismatched?: boolean;
 }
 
 export interface ThreadOrder extends ThreadJob {
@@ -71,4 +82,6 @@ export type ThreadAnswer =
   | { readonly type: "loaded"; readonly key: LoadedKey }
   /** The built-in prover does not accept this key. */
   | { readonly type: "unsuited" }
+  /** There is no proof, but the cached calculator was at fault. The job should be rerun with `original_wasm`. */
+  | { readonly type: "miscalculated" }
   | { readonly type: "failed"; readonly code: ProverErrorCode; readonly message: string };

@@ -13,7 +13,7 @@ import { fits } from "./common/limits.ts";
 import { mclReady } from "./common/mcl.ts";
 import { dropEngine, useEngine } from "./engines.ts";
 import { fingerprintOf } from "./fingerprint.ts";
-import { witnessOf, writeSignals } from "./job-witness.ts";
+import { isMiscalculated, witnessOf, writeSignals } from "./job-witness.ts";
 import { violatedGates } from "./plonk/gates.ts";
 import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "./prover-error.ts";
 import { closingFiles, loadSnarkjs } from "./snarkjs.ts";
@@ -73,11 +73,18 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
   const witness = await witnessOf(order);
   const { file } = witness;
   if (witness_file !== undefined) {
-    if (order.for_zkey) await headerFor(order, witness);
+    if (order.for_zkey) assertFits(order, await readHeader(order), witness);
     await (typeof file === "string" ? copyFile(file, witness_file) : writeFile(witness_file, file));
     return { type: "written" };
   }
-  const header = await headerFor(order, witness);
+  const header = built_in?.key.header ?? (await readHeader(order));
+  // A calculated witness of the wrong size is evidence of mismatched files, just as an invalid proof is.
+  const wrongSize = order.diagnose && order.task_files?.witness === undefined && misfit(witness, header);
+  if (wrongSize)
+    return (await isMiscalculated(order, witness))
+      ? { type: "miscalculated" }
+      : { type: "unproved", fingerprint: wrongSize };
+  assertFits(order, header, witness);
   let unverified: ThreadProof | undefined;
   const onProof = (made: ThreadProof) => {
     unverified = made;
@@ -89,6 +96,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
       );
   const made = await proving.finally(() => collectAfter(scalarCountOf(header)));
   if (made === undefined) {
+    if (await isMiscalculated(order, witness)) return { type: "miscalculated" };
     if (!order.diagnose) return { type: "unproved" };
     return { type: "unproved", fingerprint: await fingerprintOf(zkeyOf(order), header, witness, unverified) };
   }
@@ -141,11 +149,9 @@ async function readHeader(order: ThreadOrder): Promise<ProvingKey> {
   return readProvingKey(zkeyOf(order));
 }
 
-async function headerFor(order: ThreadOrder, witness: Witness): Promise<ProvingKey> {
-  const { circuit, task_files, built_in } = order;
-  const header = built_in?.key.header ?? (await readHeader(order));
+function assertFits({ circuit, task_files }: ThreadOrder, header: ProvingKey, witness: Witness): void {
   const reason = misfit(witness, header);
-  if (reason === undefined) return header;
+  if (reason === undefined) return;
   const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
   throw new ProverError(code, `the witness does not fit the proving key of ${circuit}: ${reason}`);
 }

@@ -13,6 +13,8 @@ const REASONS = {
     "The pool rejected the input or the witness, but the fault may lie with its own calculator or prover. The task waits for another attempt to confirm it.",
   "wrong-registration":
     "The circuit is registered with its public inputs in another order than its calculator has them.",
+  "wasm-mismatch":
+    "The circuit's wasm and zkey don't match. Rebuild both, and register them under a new name with --try input.json.",
   "result-to-missing": "The result of an external circuit is sealed too, so the envelope needs result_to.",
 } as const satisfies Partial<Record<ProverErrorCode, string>>;
 

@@ -49,15 +49,15 @@ export const witness: readonly Mutation[] = [
   {
     id: "damaged-witness-rejected",
     fault: "a right witness is rejected because this machine has damaged its file",
-    file: "worker-sim/prover/prover.ts",
-    before: "!== witness_sha256",
+    file: "worker-sim/prover/diagnosis.ts",
+    before: "!== witnessSha256",
     after: '=== ""',
     killer: test(WRONG, "a witness file that is damaged %s is the machine's fault, sealed or not"),
   },
   {
     id: "self-test-ignored",
     fault: "a machine that can't prove anything rejects a witness",
-    file: "worker-sim/prover/prover.ts",
+    file: "worker-sim/prover/diagnosis.ts",
     before: "!(await passesSelfTest(signal))",
     after: "false",
     killer: test(WRONG, "a machine that fails its self-test rejects no witness"),

@@ -69,7 +69,7 @@ describe("a registered circuit", () => {
     const wrong = threads.prove({ ...job, input: { preimage: ["1"] } });
     await expect(wrong).rejects.toMatchObject({ code: "invalid-input", retryable: false });
     const unknown = threads.prove({ ...job, input: { preimage: ["7", "8"], digest: "1" } });
-    await expect(unknown).rejects.toThrow("input.digest is not an input of the circuit");
+    await expect(unknown).rejects.toThrow('has no input "digest"');
   });
 
   test("is proved by a program with the arguments of rapidsnark", async () => {

@@ -215,7 +215,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
       const task = await ended(name, body);
       expect(task).toMatchObject({
         status: "failed",
-        error: `invalid-input: the circuit ${name} has no witness for it: ${reason}`,
+        error: `invalid-input: ${reason}`,
       });
       expect(task.attempt).toBe(1);
     }
