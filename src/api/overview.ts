@@ -30,6 +30,10 @@ const answeringReplica = z.object({
       "Where the other replicas reach this one: the URL of a [host](hosts.md), or the name of a binding. Absent if all replicas run in a single Worker.",
     ),
   certificate_expires: time.optional().describe("When the host's certificate expires."),
+  certificate_file: z
+    .string()
+    .optional()
+    .describe("The certificate that expires then, such as `tls/public.pem`."),
   answered_ms: z.number().describe("How long the replica took to respond to the router."),
   role: z
     .enum(["leader", "follower", "candidate", "learner"])

@@ -1,4 +1,4 @@
-/** Two hosts run, but cannot talk, because they were set up with different keys or authorities. */
+/** Two hosts run, but cannot talk, because they were set up with different keys or CAs, or a certificate has expired. */
 import { log } from "../telemetry/log.ts";
 import type { ReplicaName } from "./rpc.ts";
 
@@ -6,17 +6,23 @@ const REMEDY =
   "On a member, `sudo troika hosts invite NAME=URL --out FOLDER` writes the right files for the odd host, where `sudo troika hosts install FOLDER` installs them";
 /** workerd reports a bad signature if the other authority has the same name. */
 const OTHER_AUTHORITY = /invalid peer certificate: (?:UnknownIssuer|BadSignature)/;
+const PEER_EXPIRED = /invalid peer certificate: (?:Expired|certificate expired)/;
+const OWN_EXPIRED = /received fatal alert: CertificateExpired/;
+const RENEWAL = "Renew it with `sudo troika hosts install` on that host: see docs/security.md#certificates";
 const LOG_EVERY_MS = 60_000;
 
 export class HostMismatch extends Error {}
 
+/** Whether the text reports an expired certificate of a host. */
+export const namesExpiry = (text: string): boolean => text.includes(RENEWAL);
+
 /** Whether the text has the message of a {@link HostMismatch}. */
-export const namesMismatch = (text: string): boolean => text.includes(REMEDY);
+export const namesMismatch = (text: string): boolean => text.includes(REMEDY) || namesExpiry(text);
 
 const loggedAt = new Map<string, number>();
 
-function logged(own: ReplicaName, cause: string): HostMismatch {
-  const message = `${cause}. ${REMEDY}`;
+function logged(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch {
+  const message = `${cause}. ${remedy}`;
   if (Math.abs(Date.now() - (loggedAt.get(cause) ?? 0)) >= LOG_EVERY_MS) {
     loggedAt.set(cause, Date.now());
     log({ level: "error", replica: own, message: `peers: ${message}` });
@@ -34,6 +40,10 @@ export function refusedKey(own: ReplicaName, caller: ReplicaName, called: Replic
 
 /** Returns `error` itself if it has another cause. */
 export function explainCertificate(own: ReplicaName, called: ReplicaName, error: unknown): unknown {
+  const expired = (host: ReplicaName): HostMismatch =>
+    logged(own, `the certificate tls/host.pem on ${host} has expired`, RENEWAL);
+  if (PEER_EXPIRED.test(String(error))) return expired(called);
+  if (OWN_EXPIRED.test(String(error))) return expired(own);
   if (!OTHER_AUTHORITY.test(String(error))) return error;
   return logged(own, `${called} has a certificate of another authority than the ca.pem of ${own}`);
 }

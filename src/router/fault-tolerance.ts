@@ -50,6 +50,8 @@ function weaknessOf({ replicas, voters = replicas.length, configured, warnings }
   const learners = replicas.filter((replica) => "role" in replica && replica.role === "learner");
   if (learners.length > 0)
     return `${names(learners)} ${learners.length === 1 ? "is a learner: promote it" : "are learners: promote them"}`;
+  if (voters === 1 && replicas.some((replica) => "role" in replica && URL.canParse(replica.address ?? "")))
+    return `only 1 of ${configured} hosts is left. Add hosts, or make it a single server: see docs/reference/hosts.md#shrink-to-one-host`;
   if (voters < configured) return `${voters} of ${configured} replicas are members: add another one`;
   for (const replica of replicas) {
     if (!("role" in replica)) continue;

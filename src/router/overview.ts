@@ -167,10 +167,14 @@ function distanceWarnings(reported: readonly Reported[]): readonly string[] {
 
 function certificateWarnings(reported: readonly Reported[]): readonly string[] {
   return reported.flatMap(({ node_id, seen }) => {
-    const expires = seen.ok ? seen.value.replica.certificate_expires : undefined;
+    if (!seen.ok) return [];
+    const { certificate_expires: expires, certificate_file: file } = seen.value.replica;
     if (expires === undefined || Date.parse(expires) > Date.now() + CERTIFICATE_WARNING_MS) return [];
     const day = expires.slice(0, 10);
-    return [`the certificate of the host of ${node_id} expires on ${day}: see docs/hosts.md#certificates`];
+    // Hosts before 0.10.0 don't report the file.
+    const certificate = file === undefined ? "a certificate" : `the certificate ${file}`;
+    const verb = Date.parse(expires) > Date.now() ? "expires" : "expired";
+    return [`${certificate} on ${node_id} ${verb} on ${day}. To renew it, see docs/security.md#certificates`];
   });
 }
 

@@ -1,5 +1,5 @@
 /** Hosts whose files are older than their cluster: after growth, a loss of storage, new addresses, or a restored disk. */
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, globSync, readFileSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, type TestContext, test, vi } from "vitest";
@@ -32,10 +32,35 @@ test.concurrent("a host that has had peers founds no cluster alone, and can be r
   const { operator, readiness } = await grown(context);
   await operator.stop(...ALL);
   await restartWithoutStorage(operator);
-  await expect.poll(readiness, PATIENT).toMatch(/has been in the cluster troika with other hosts.*replace/);
+  await expect.poll(readiness, PATIENT).toMatch(/database is missing or empty.*replace/);
   await operator.start(...OTHERS);
   await operator.admit(ALL, ONE);
   await operator.expectWhole(ALL);
+});
+
+test.concurrent("a single server whose database was emptied reports the loss, and can be restored", async (context) => {
+  const { expect } = context;
+  const operator = await Operator.found(context, worker, [ONE]);
+  const backup = join(operator.root, "backup.jsonl");
+  await operator.run("export", backup, "--url", operator.url(ONE));
+  await operator.stop(ONE);
+  const storage = operator.path(ONE, "storage");
+  for (const file of globSync("**/*.sqlite", { cwd: storage })) truncateSync(join(storage, file));
+  // The second start finds a database again, because the first one stores a new identity.
+  for (let start = 0; start < 2; start++) {
+    await operator.start(ONE);
+    await expect.poll(() => operator.text(ONE, "/readyz"), PATIENT).toContain("storage-lost");
+    await expect(operator.cluster([ONE], "--check")).rejects.toThrow(/restore.*docs\/disaster\.md/);
+    await expect(operator.submit(ONE, 0)).rejects.toMatchObject({ code: "storage-lost" });
+    await operator.stop(ONE);
+  }
+
+  rmSync(join(operator.root, "hosts"), { recursive: true });
+  await operator.init([ONE], "--cluster-id", "restored");
+  operator.copy(ONE);
+  await operator.start(ONE);
+  await operator.run("import", backup, "--url", operator.url(ONE));
+  await operator.expectWhole([ONE]);
 });
 
 test.concurrent("an upgraded host marks its cluster, and can still shrink and be restored", async (context) => {
@@ -50,7 +75,7 @@ test.concurrent("an upgraded host marks its cluster, and can still shrink and be
   const backup = join(operator.root, "backup.jsonl");
   await operator.run("export", backup, "--url", operator.url(ONE));
   await restartWithoutStorage(operator);
-  await expect.poll(readiness, PATIENT).toContain("with other hosts");
+  await expect.poll(readiness, PATIENT).toContain("database is missing or empty");
 
   await operator.stop(ONE);
   rmSync(join(operator.root, "hosts"), { recursive: true });
@@ -106,7 +131,7 @@ test.concurrent("a second cluster stops beside an idle first one, keeps its data
   expect(readFileSync(saved, "utf8")).toContain(stray);
 
   await restartWithoutStorage(operator);
-  await expect.poll(readiness, PATIENT).toContain("with other hosts");
+  await expect.poll(readiness, PATIENT).toContain("database is missing or empty");
   await operator.start(...OTHERS);
   await operator.admit(OTHERS, ONE);
   await operator.expectWhole(ALL);

@@ -1,9 +1,10 @@
 /** A host that was set up with another cluster.key or another authority is told apart from one that is down. */
 import { randomBytes } from "node:crypto";
-import { copyFileSync } from "node:fs";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
 import { ensureAuthority, issueCertificate } from "../../cli/hosts/certificates.ts";
+import { createIdentity } from "../../cli/system/x509.ts";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { eventually } from "../cluster/harness.ts";
@@ -48,6 +49,23 @@ test("another cluster.key is named, with the remedy", async ({ onTestFinished })
   await three.start();
   await expectNamed("cluster\\.key");
   expect(logs.join()).not.toMatch(new RegExp([...Object.values(keys), ...Object.values(right)].join("|")));
+});
+
+test("an expired certificate is reported as such, with the remedy", async () => {
+  const read = (name: string) => readFileSync(join(three.directory, "../../hosts/authority", name), "utf8");
+  const { key, certificate } = await createIdentity({
+    name: THREE,
+    hostnames: ["127.0.0.3"],
+    days: 10,
+    now: Date.UTC(2020, 0),
+    issuer: { key: read("ca.key"), certificate: read("ca.pem") },
+  });
+  await three.kill();
+  writeFileSync(join(three.directory, "tls/host.key"), key);
+  writeFileSync(join(three.directory, "tls/host.pem"), certificate);
+  await three.start();
+  await expect.poll(shown, PATIENT).toMatch(/^coordinator-3 +certificate expired/m);
+  expect(await shown()).toMatch(/warning: .*host\.pem.*coordinator-3.*expired.*troika hosts install/);
 });
 
 test("a certificate of another authority is named, with the remedy", async () => {

@@ -149,9 +149,7 @@ test("a limited prover sees neither other circuits, nor their number, nor the er
 test("it warns 30 days before a certificate expires, also if its host does not have the leader", async () => {
   const { warnings } = await overview("operator");
   const day = CERTIFICATES["coordinator-1"]?.slice(0, 10);
-  expect(warnings).toEqual([
-    `the certificate of the host of coordinator-1 expires on ${day}: see docs/hosts.md#certificates`,
-  ]);
+  expect(warnings).toEqual([expect.stringContaining(`coordinator-1 expires on ${day}`)]);
 });
 
 test("it names hosts with different tokens, shows no digest, and leaves out hosts that report none", async () => {

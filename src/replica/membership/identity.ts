@@ -159,8 +159,8 @@ export class Identity {
     const { configuration, marker, claim } = this.#options;
     if (configuration.replicas === 1 && (await marker?.exists())) {
       const reason =
-        `storage lost: this host has been in the cluster ${configuration.cluster_id} with other hosts, so it founds no new one; ` +
-        "replace its replica, or restore the cluster if no majority is left: see docs/disaster.md";
+        `storage lost: this host's database is missing or empty, although it was part of the cluster ${configuration.cluster_id}. ` +
+        "Check that its disk is mounted. If the data is gone, restore the cluster from a backup, or replace this host if other hosts still have a quorum: see docs/disaster.md";
       return { code: "storage-lost", reason };
     }
     if (await marker?.isInvited()) {

@@ -1,6 +1,7 @@
 /**
- * The file `joined/CLUSTER_ID` in a host's directory says that the host has been in that cluster with others. It is outside the storage,
- * because it matters when the storage is lost: `host.json` may be older than the other hosts, and name none that could be asked.
+ * The file `joined/CLUSTER_ID` in a host's directory records that the host has been part of that cluster. It
+ * lives outside the storage, so that a host can tell a lost database from a first start. Asking peers isn't
+ * enough: a single server has none, and `host.json` may predate the other hosts.
  */
 
 /** A writable `disk` service of workerd. */
@@ -14,7 +15,7 @@ export const INVITED_MARKER = "by-invitation";
 const RETRY_MS = 10_000;
 /** This text is for operators. Only the file's existence counts. */
 const CONTENT =
-  "This host has been in this cluster with other hosts, so it never founds the cluster alone.\n";
+  "This host has been part of this cluster. If it loses its database, it won't start an empty one.\n";
 
 export class JoinedMarker {
   readonly #folder: MarkerFolder;

@@ -96,12 +96,12 @@ export const hosts: readonly Mutation[] = [
     killer: STOPS,
   },
   {
-    id: "second-cluster-without-marker",
-    fault: "the replacement of a second cluster founds a third",
+    id: "single-server-without-marker",
+    fault: "a single server that has lost its database starts a new cluster",
     file: "src/replica/replica.ts",
-    before: "const wasMember = this.#secondCluster !== undefined ||",
-    after: "const wasMember =",
-    killer: STOPS,
+    before: "const hasJoined = this.#identity?.founding !== undefined ||",
+    after: "const hasJoined =",
+    killer: test(TESTS, "a single server whose database was emptied reports the loss, and can be restored"),
   },
   {
     id: "stopped-by-follower",
