@@ -78,8 +78,10 @@ function parseLine(text: string, number: number, name: string): ExportLine {
     const line = JSON.parse(text);
     if (typeof line.type === "string" && (["export", "end"].includes(line.type) || line.record)) return line;
   } catch {
-    throw new DamagedExport(`Line ${number} of ${name} is not JSON.`);
+    if (number > 1 || text.startsWith('{"type":"export"'))
+      throw new DamagedExport(`${name} is truncated or damaged: line ${number} is not valid JSON.`);
   }
+  if (number === 1) throw new DamagedExport(`${name} is not a Troika export.`);
   throw new DamagedExport(`Line ${number} of ${name} is not a valid export record.`);
 }
 
@@ -110,12 +112,11 @@ export async function scanExport(
       throw new DamagedExport(`${name} contains an invalid file record.`);
     files.push(line.record);
   }
-  if (
-    head?.type !== "export" ||
-    typeof head.export_id !== "string" ||
-    line?.type !== "end" ||
-    line.lines !== lines
-  )
-    throw new DamagedExport(`${name} is not a complete export.`);
+  if (head === undefined) throw new DamagedExport(`${name} is empty.`);
+  if (head.type !== "export" || typeof head.export_id !== "string")
+    throw new DamagedExport(`${name} is not a complete export: its header is missing.`);
+  if (line?.type !== "end") throw new DamagedExport(`${name} is truncated after line ${lines}.`);
+  if (line.lines !== lines)
+    throw new DamagedExport(`${name} is not a complete export: lines were removed or added.`);
   return { head, lines, bytes, sha256: hash.digest("hex"), files };
 }

@@ -2,7 +2,9 @@
 import { randomUUID } from "node:crypto";
 import { createWriteStream, renameSync, rmSync } from "node:fs";
 import { pipeline } from "node:stream/promises";
-import { UsageProblem } from "../../process/problem.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeWriteError, isSystemError } from "../../process/system-error.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { clientFor, orProblem } from "../connection/target.ts";
 import { print, printJson, protectOutput } from "../terminal/output.ts";
@@ -93,7 +95,12 @@ export async function exportTo(file: string, flags: ExportFlags): Promise<void> 
     throw new UsageProblem("An export contains private inputs. Specify a file, or redirect the output.");
   const { lines, bytes } = await orProblem(
     "The export failed",
-    fetchExport(flags, (lines) => saveLines(file, lines)),
+    fetchExport(flags, (lines) => saveLines(file, lines)).catch((error: unknown) => {
+      // The error's own path is that of a temporary file.
+      throw isSystemError(error) && error.syscall === "open"
+        ? new Problem(sentence(describeWriteError(error, file)))
+        : error;
+    }),
   );
   if (isPipe(file)) return;
   if (flags.json) printJson({ file, lines, bytes });

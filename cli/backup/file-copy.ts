@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { type FileRecord, partLength } from "../../src/state-machine/file-records.ts";
 import { megabytes, reportingTo, withProgress } from "../terminal/progress.ts";
@@ -32,7 +33,7 @@ export async function copyFiles(from: string, folder: string, requireSpace: Requ
     stdio: ["ignore", 2, 2],
   });
   const ended = once(rclone, "exit").catch((error: Error) => {
-    throw new Problem(`--files-from requires rclone: ${error.message}.`);
+    throw new Problem(`--files-from requires rclone on your PATH (${describeError(error)}).`);
   });
   try {
     while (!(await Promise.race([ended, sleep(SPACE_CHECK_MS)]))) requireSpace(0);

@@ -104,7 +104,7 @@ async function importLines(
     (error: unknown) => {
       if (!hasCode(error, "upgrade-pending")) throw error;
       throw new Problem(
-        "The import stopped because the backup needs the latest state machine version, and this cluster's upgrade isn't finalized. Run `troika cluster finalize`, and then repeat the import.",
+        "The import stopped because the backup needs the latest state machine version, and this cluster's upgrade isn't finalized. Run `troika cluster finalize`, and then rerun the import.",
       );
     },
   );
@@ -152,12 +152,11 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
   const flawed = is_export_only ? [] : [...findings.flaws.keys()];
   for (const { file_id } of [...findings.known, ...flawed])
     warn(`the backup is missing file ${file_id}, so a task or circuit that needs it may fail`);
-  if (flawed.length > 0)
-    warn("if you find a better copy, repeat the import with it to add the missing files");
+  if (flawed.length > 0) warn("if you find a better copy, rerun the import with it to add the missing files");
   await finish(run, backup.files.length > 0);
   if (restored === undefined)
     throw new Problem(
-      "This cluster's release can't check or add files after an import. Upgrade the cluster, and repeat the import.",
+      "This cluster's release can't check or add files after an import. Upgrade the cluster, and rerun the import.",
     );
 }
 
@@ -205,11 +204,9 @@ async function importWith(run: Import): Promise<void> {
     if (!is_folder) return importExport(backup.read(), backup.lines);
     return (flags.filesOnly ? repairFiles : importFolder)(run, backup);
   };
-  const importing = async () =>
-    withExport(is_folder ? exportPathIn(path) : path, (backup) =>
-      orProblem("The import stopped", use(backup)),
-    );
-  return orProblem(`${path} cannot be read`, importing());
+  return withExport(is_folder ? exportPathIn(path) : path, (backup) =>
+    orProblem("The import stopped", use(backup)),
+  );
 }
 
 /** Root reads its token first, and then a service's backup as that service. */

@@ -8,8 +8,9 @@ import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
 import { refuseRootIn } from "../system/ownership.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { type Contents, EXPORT, linesIn, scanExport } from "./export-file.ts";
+import { type Contents, DamagedExport, EXPORT, linesIn, scanExport } from "./export-file.ts";
 import { type Flaw, flawOf, flawText, partPath, transferEach } from "./file-copy.ts";
+import { generationsIn } from "./generations.ts";
 import { type Manifest, manifestOf } from "./manifest.ts";
 
 const NAMED_MAX = 20;
@@ -29,6 +30,12 @@ export function exportPathIn(folder: string): string {
   throw new Problem(`${folder} has no ${EXPORT}. Is it a backup directory, and is its disk mounted?`);
 }
 
+/** Suggests what to restore instead of a damaged export. */
+function alternativeTo(file: string): string {
+  const previous = basename(file) === EXPORT ? generationsIn(dirname(file)).at(-1) : undefined;
+  return `Use an intact copy, or ${previous === undefined ? "an earlier backup" : `the previous backup in ${previous}`}.`;
+}
+
 /** Checks the whole export before `use` gets it: a cluster that has half of a damaged export takes no other one. */
 export async function withExport<Result>(
   file: string,
@@ -39,7 +46,11 @@ export async function withExport<Result>(
   try {
     const contents = await withProgress(`Checking ${file}`, () =>
       scanExport(linesIn(file, handle), file, visit),
-    );
+    ).catch((error: unknown) => {
+      throw error instanceof DamagedExport
+        ? new DamagedExport(`${error.message} ${alternativeTo(file)}`)
+        : error;
+    });
     const manifest = basename(file) === EXPORT ? await manifestOf(dirname(file), contents) : undefined;
     const changed = new Problem(`${file} was replaced while it was being read. Run the command again.`);
     async function* read(): AsyncGenerator<string> {

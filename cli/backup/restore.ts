@@ -156,7 +156,9 @@ export async function restoreFiles(
       if (outcome === "present" || outcome === "written")
         written.set(file, outcome === "written" || written.get(file) === true);
       else if (outcome !== "unneeded")
-        throw new Problem(`The cluster did not store ${partPath(restore.folder, file, number)}.`);
+        throw new Problem(
+          `The cluster did not store ${partPath(restore.folder, file, number)}. Rerun the import.`,
+        );
     }
     count(batch.bytes);
   });

@@ -19,7 +19,7 @@ export async function* unservedFiles(client: Client): AsyncGenerator<string> {
   const sample = (await client.files.list()).items.find(({ complete }) => complete);
   const missing = sample && (await failureOf(client, sample.file_id, sample.bytes));
   if (missing)
-    yield `inputs and results may be missing, because file ${sample.file_id} is not served (${missing}): see docs/disaster.md#4-import-the-data`;
+    yield `inputs and results may be missing, because file ${sample.file_id} can't be downloaded (${missing}): see docs/disaster.md#restore-lost-files`;
   for await (const { items } of pagesOf(client.circuits.list)) {
     for (const circuit of items) {
       if (circuit.source !== "registered") continue;
@@ -27,7 +27,7 @@ export async function* unservedFiles(client: Client): AsyncGenerator<string> {
       for (const [artifact, { file_id, bytes }] of Object.entries(artifacts)) {
         const failure = file_id && (await failureOf(client, file_id, bytes));
         if (!failure) continue;
-        yield `circuit ${name} cannot be proved, because its file ${artifact} is not served (${failure}): see docs/disaster.md#4-import-the-data`;
+        yield `circuit ${name} cannot be proved, because its file ${artifact} can't be downloaded (${failure}): see docs/disaster.md#restore-lost-files`;
         break;
       }
     }

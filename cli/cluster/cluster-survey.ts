@@ -3,7 +3,7 @@ import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { otherRefusals } from "../../src/api/refusals.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
-import { namesMismatch } from "../../src/protocol/host-mismatch.ts";
+import { namesExpiry, namesMismatch } from "../../src/protocol/host-mismatch.ts";
 import { explained } from "../connection/target.ts";
 
 export type View =
@@ -25,7 +25,7 @@ export type Survey =
 
 const TROUBLE: Readonly<Record<string, string>> = {
   "replica-stopped": "stopped",
-  "replica-unreachable": "does not answer",
+  "replica-unreachable": "does not respond",
 };
 
 async function viewOf(client: Client, name: string): Promise<View> {
@@ -33,7 +33,8 @@ async function viewOf(client: Client, name: string): Promise<View> {
     return { name, health: await client.health(name) };
   } catch (error) {
     if (!(error instanceof ClientError) || error.code === "unreachable") throw error;
-    if (namesMismatch(error.message)) return { name, trouble: "other key or authority" };
+    if (namesExpiry(error.message)) return { name, trouble: "certificate expired" };
+    if (namesMismatch(error.message)) return { name, trouble: "wrong key or CA" };
     return { name, trouble: TROUBLE[error.code] ?? error.message };
   }
 }
@@ -60,7 +61,7 @@ export function splitOf(seen: readonly Pick<Survey, "url" | "health">[]): string
     if (founding !== undefined) urls.set(founding, [...(urls.get(founding) ?? []), url]);
   }
   if (urls.size < 2) return undefined;
-  const parts = Array.from(urls, ([founding, all]) => `founding ${founding} at ${all.join(" and ")}`);
+  const parts = Array.from(urls, ([founding, all]) => `cluster ${founding} at ${all.join(" and ")}`);
   return `the addresses lead to different clusters (${parts.join(", ")}), and each knows only its own tasks`;
 }
 
@@ -89,17 +90,19 @@ function summaryOf({ health, group, replicas }: Answered): string {
   const refusals = otherRefusals(group);
   if (statusOf(health) !== "healthy") return statusOf(health);
   if (replicas.length === 0)
-    return `unhealthy: the replica that answered knows no members (${warnings.join("; ")})`;
+    return `unhealthy: the replica that responded doesn't belong to a cluster (${warnings.join("; ")})`;
   const others = replicas.filter((view) => !("health" in view) || view.health.status !== "healthy");
   const unwell = `${others.map(({ name }) => name).join(", ")} ${others.length === 1 ? "is" : "are"} not healthy`;
   const failures = [
-    ...(refusals.length > 0 ? [`new tasks are refused, because ${refusals.join("; and because ")}`] : []),
+    ...(refusals.length > 0 ? [`new tasks are rejected, because ${refusals.join("; and because ")}`] : []),
     ...(file_store_error ? [`files cannot be stored or read, because ${file_store_error}`] : []),
   ];
   if (failures.length > 0)
     return `degraded: ${[...(others.length > 0 ? [unwell] : []), ...failures].join(", and ")}`;
   if (others.length > 0) return `degraded: the cluster accepts writes, but ${unwell}`;
-  return degraded === undefined ? "healthy" : `degraded: no further replica may fail, because ${degraded}`;
+  return degraded === undefined
+    ? "healthy"
+    : `degraded: the cluster cannot tolerate another failure, because ${degraded}`;
 }
 
 /** The hosts get a new file of tokens one after the other, so a refused token alone is no failure. */

@@ -48,7 +48,7 @@ async function move(file: string, target: TargetFlags): Promise<void> {
   );
   if (first === undefined)
     throw new Problem(
-      `Nothing was moved, because ${file} has no operator of this cluster's variable TROIKA_TOKENS. Name the file that the cluster has now.`,
+      `Nothing was moved, because ${file} contains none of the operator tokens in this cluster's TROIKA_TOKENS. Specify the file that the cluster currently uses.`,
     );
   const kept = entries.filter(({ name }) => name === first.name || isInstallerToken(name));
   const partial =
@@ -64,7 +64,7 @@ async function move(file: string, target: TargetFlags): Promise<void> {
       ...(circuits && { circuits: [...circuits] }),
       ...(expires && { expires }),
     };
-    const stopped = `The move stopped at ${name}, and can be repeated`;
+    const stopped = `The move stopped at ${name}. Rerun the command to continue`;
     const answer =
       isListed(entry, items) &&
       (await orAdvice(stopped, client.tokens.put(name, change).catch(ignoring("token-conflict"))));
@@ -85,17 +85,17 @@ async function move(file: string, target: TargetFlags): Promise<void> {
   }
   if (moved.length > 0)
     console.error(
-      `Make a backup now, because earlier ones lack these tokens. ${
+      `Take a backup now, because earlier ones don't include these tokens. ${
         isOfHost(file)
-          ? "If there are other hosts, run the same command on each. Don't copy this file to them, because it lacks their own tokens."
-          : `Then give the shorter file to the cluster.\n${stepsFor(file)}`
+          ? "If there are other hosts, run the same command on each. Don't copy this file to them, because it doesn't contain their own tokens."
+          : `Then deploy the updated file.\n${stepsFor(file)}`
       }`,
     );
   const failures = [
     ended.length > 0 &&
-      `These were not moved, because the cluster has revoked or replaced them, or never had them: ${namesOf(ended).join(", ")}. Remove them from ${file} with --revoke and --file.`,
+      `These tokens were not moved, because the cluster has revoked or replaced them, or never had them: ${namesOf(ended).join(", ")}. Remove them from ${file} with --revoke and --file.`,
     uneven.length > 0 &&
-      `These were not moved, because their secrets were found on only some hosts, and would then work on all: ${namesOf(uneven).join(", ")}. Check \`troika token --list\`. If a host is down or outdated, rerun this command later. Otherwise, replace each token with --rotate --overlap 0.`,
+      `These tokens were not moved, because their secrets were found on only some hosts, and would then work on all: ${namesOf(uneven).join(", ")}. Check \`troika token --list\`. If a host is down or outdated, rerun this command later. Otherwise, replace each token with --rotate --overlap 0.`,
   ].filter((text) => text !== false);
   if (failures.length > 0) throw new Problem(failures.join("\n"));
 }

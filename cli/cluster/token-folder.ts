@@ -82,7 +82,9 @@ export class TokenFolder {
       [UNCONFIRMED]: this.#request,
     });
     if (urls.every((url) => isLoopback(new URL(url).hostname)))
-      warn(`${join(this.path, "url")} has only addresses of this machine, which no other machine can use.`);
+      warn(
+        `${join(this.path, "url")} contains only loopback addresses. To use it on another machine, replace them with the cluster's public addresses.`,
+      );
   }
 
   confirm(): Promise<void> {

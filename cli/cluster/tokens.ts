@@ -32,11 +32,11 @@ type Options = TokenOptions & TargetFlags;
 export type Listed = readonly ListedToken[];
 
 const UNCHANGED = "Nothing was changed";
-const USE_FILE = "Until then, use --file (docs/reference/tokens.md, Tokens in a variable).";
+const USE_FILE = "Until then, use --file (docs/reference/tokens.md#tokens-in-a-variable).";
 
 const notFinalized = (what: string): Problem =>
   new Problem(
-    `${what}, because a cluster stores tokens only after its upgrade is finalized: run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
+    `The cluster can't store tokens until its upgrade is finalized. ${what}. Once you no longer need to roll back, run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
   );
 
 /** Like `orProblem`, and says what to do if the cluster cannot store tokens. */
@@ -44,12 +44,12 @@ export function orAdvice<Result>(what: string, call: Promise<Result>): Promise<R
   const advised = call.catch((error: unknown) => {
     if (hasCode(error, "not-found"))
       throw new Problem(
-        `${what}, because this cluster's release stores no tokens: upgrade it, and run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
+        `This cluster's release is too old to store tokens. ${what}. Upgrade the cluster, and run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
       );
     if (hasCode(error, "upgrade-pending")) throw notFinalized(what);
     if (hasCode(error, "tokens-off", "not-configured"))
       throw new Problem(
-        `${what}, because this cluster has no TROIKA_TOKENS. Its first operator is created with --file (docs/reference/tokens.md, Tokens in a variable).`,
+        `This cluster has no TROIKA_TOKENS. ${what}. Create its first operator token with --file (docs/reference/tokens.md#tokens-in-a-variable).`,
       );
     throw error;
   });
@@ -60,7 +60,7 @@ export function orAdvice<Result>(what: string, call: Promise<Result>): Promise<R
 export function connect(target: TargetFlags): Client {
   if (urlOf(target) === undefined && localClusters(stateRootOf(target)).length === 0)
     throw new Problem(
-      "No cluster is specified: set TROIKA_URL and an operator's TROIKA_TOKEN, or use sudo on an installed server. The first operator of a new cluster is created with --file.",
+      "No cluster is specified. Set TROIKA_URL and an operator's TROIKA_TOKEN, or use sudo on an installed server. To create a new cluster's first operator token, use --file.",
     );
   console.error(`Cluster: ${urlsOf(target).map(shellWord).join(", ")}`);
   return clientFor(target);
@@ -95,10 +95,10 @@ function warnOfQuorum(name: string, before: Listed): void {
   const others = operators.filter((one) => one.name !== name && one.expires === undefined);
   const left =
     others.length === 0
-      ? "No operator token is left that works without a quorum: add another to the variable"
+      ? "No remaining operator token works without a quorum, so add one with --file"
       : `${others[0]?.name} still works without one${others[0]?.hosts ? ` on ${others[0].hosts.join(", ")}` : ""}`;
   warn(
-    `${name} was an operator token in the variable TROIKA_TOKENS, whereas a token stored in the cluster needs a quorum. ${left} (docs/reference/tokens.md, Tokens in a variable).`,
+    `${name} was an operator token in TROIKA_TOKENS, whereas a token stored in the cluster needs a quorum. ${left} (docs/reference/tokens.md#tokens-in-a-variable).`,
   );
   if (isInstallerToken(name))
     warn(
@@ -117,7 +117,7 @@ export async function survey(client: Client, failure: string) {
 
 /** The attempt whose response was lost may have missed a host, and repeating it would end nothing more. */
 async function survivorsOfRotation(options: Options, token: string): Promise<readonly UncheckedHost[]> {
-  const outcome = "The new token is valid, but an old secret may have survived";
+  const outcome = "The new token is valid, but an old secret may still work";
   // The rotation may have ended this command's own token.
   const { items, unchecked } = await survey(clientFor(options), outcome).catch(() =>
     survey(createClient({ ...clientOptions(options, 0), token }), outcome),
@@ -125,7 +125,7 @@ async function survivorsOfRotation(options: Options, token: string): Promise<rea
   const missed = items
     .filter(({ name, source }) => name === options.name && source === "variable")
     .flatMap(({ hosts = ["the host that responded"] }) => hosts);
-  const reason = "it has a secret that this rotation did not end";
+  const reason = "it has a secret that this rotation did not replace";
   return [...unchecked, ...Array.from(new Set(missed), (host) => ({ host, reason }))];
 }
 
@@ -133,8 +133,8 @@ function warnOfOwnToken(): void {
   const { TROIKA_TOKEN_FILE } = process.env;
   warn(
     installationOf(TROIKA_TOKEN_FILE) === undefined
-      ? `this command has used the old token: put the new one into ${TROIKA_TOKEN_FILE || "TROIKA_TOKEN"}.`
-      : `this command has used the old token. Don't put the new one into ${TROIKA_TOKEN_FILE}, because it needs a quorum, and would keep working after this host is replaced. Run \`sudo troika hosts install\` once the old one has stopped working.`,
+      ? `you ran this command with the old token. Put the new one in ${TROIKA_TOKEN_FILE || "TROIKA_TOKEN"}.`
+      : `you ran this command with the old token. Don't put the new one in ${TROIKA_TOKEN_FILE}, because it needs a quorum, and would keep working after this host is replaced. Run \`sudo troika hosts install\` once the old one has stopped working.`,
   );
 }
 
@@ -150,7 +150,7 @@ export async function makeToken(options: Options): Promise<void> {
     await folder.confirm();
     const survivors = rotate ? await survivorsOfRotation(options, saved) : [];
     if (survivors.length > 0) throw mayHaveSurvived("The new token is valid", name, survivors);
-    return json ? printJson({ name, out }) : print(`The cluster has the token of ${name} that is in ${out}.`);
+    return json ? printJson({ name, out }) : print(`The token for ${name} in ${out} is valid.`);
   }
   const { items, unchecked } = await survey(client, UNCHANGED);
   // The cluster would refuse the token too, but only after it has been printed.
@@ -199,14 +199,14 @@ export async function makeToken(options: Options): Promise<void> {
       const advice = folder
         ? `Keep ${out}, and rerun the command`
         : "Keep the printed token, and rotate it if it does not work later";
-      return orProblem(`It is not known whether the cluster has the token. ${advice}`, Promise.reject(error));
+      return orProblem(`The cluster may or may not have stored the token. ${advice}`, Promise.reject(error));
     });
   const { old_expires, may_survive_on = missedByOlderHost(unchecked), unchecked_hosts = [] } = put;
   await folder?.confirm();
 
   if (out === undefined)
     console.error(
-      `This is the token of ${described(name, rights)}. Save it now: it is not shown again, and the cluster stores only its hash.`,
+      `This is the token for ${described(name, rights)}. Save it now: it is not shown again, and the cluster stores only its hash.`,
     );
   else if (json) printJson({ name, ...rights, out, old_expires, ...ifAny(unchecked_hosts) });
   else {
@@ -244,7 +244,7 @@ export async function revokeToken(options: Options): Promise<void> {
     if (!hasCode(error, "token-unknown") || unchecked.length === 0) throw error;
     throw mayHaveSurvived(`${UNCHANGED}, because no token ${name} was found`, name, unchecked);
   });
-  const revoked = await orAdvice(`The revocation of ${name} is not confirmed`, revoking);
+  const revoked = await orAdvice(`${name} may not have been revoked`, revoking);
   const { variable, may_survive_on = missedByOlderHost(unchecked), unchecked_hosts = [] } = revoked;
   if (may_survive_on.length > 0) {
     if (json) printJson({ name, revoked: false, variable, may_survive_on });
@@ -258,16 +258,16 @@ export async function revokeToken(options: Options): Promise<void> {
   warnOfReusedName(name, unchecked_hosts);
   if (variable)
     warn(
-      `${name} was only in the variable TROIKA_TOKENS. A host that missed the revocation and can't reach a quorum still accepts it for stale reads and status. To prevent that, revoke it with --file as well (docs/reference/access.md, Revoked tokens).`,
+      `${name} was only in TROIKA_TOKENS. A host that missed the revocation and can't reach a quorum still accepts it for stale reads and status. To prevent that, revoke it with --file as well (docs/reference/access.md#revoked-tokens).`,
     );
   warnOfQuorum(name, items);
 }
 
 export async function listTokens(target: TargetFlags): Promise<void> {
-  const { items, unchecked: unchecked_hosts } = await survey(connect(target), "The tokens cannot be listed");
+  const { items, unchecked: unchecked_hosts } = await survey(connect(target), "No tokens were listed");
   if (unchecked_hosts.length > 0)
     warn(
-      `the list may be incomplete, because ${describeUnchecked(unchecked_hosts)}. To see a host's own tokens, run there: sudo troika token --list --file ${PATHS.variables}`,
+      `the list may be incomplete, because ${describeUnchecked(unchecked_hosts)}. To see a host's own tokens, run this on that host: sudo troika token --list --file ${PATHS.variables}`,
     );
   if (target.json) return printJson({ tokens: items, ...ifAny(unchecked_hosts) });
   const rows = items.map(({ name, role, circuits, expires, source, hosts }) => [

@@ -21,7 +21,7 @@ export const missedByOlderHost = (unchecked: readonly UncheckedHost[]): readonly
 
 /** Up to release 0.8.0, a host reads only its own file, and doesn't say so. Only hosts have addresses that are URLs. */
 export async function uncheckedByOlderHost(client: Client): Promise<readonly UncheckedHost[]> {
-  const { replicas } = await orProblem("The other hosts cannot be checked", client.overview());
+  const { replicas } = await orProblem("The other hosts' tokens weren't checked", client.overview());
   const hasHosts = replicas.some((one) => "address" in one && URL.canParse(one.address ?? ""));
   return hasHosts && replicas.length > 1 ? [OTHER_HOSTS] : [];
 }
@@ -36,7 +36,7 @@ export function describeUnchecked(hosts: readonly UncheckedHost[]): string {
 export function warnOfReusedName(name: string, hosts: readonly UncheckedHost[]): void {
   if (hosts.length > 0)
     warn(
-      `${describeUnchecked(hosts)}. If someone has also added a token ${name} there with --file, that one still works until you run there: sudo troika token ${name} --revoke --file ${PATHS.variables}`,
+      `${describeUnchecked(hosts)}. If someone has also added a token ${name} there with --file, that one works until you run this on that host: sudo troika token ${name} --revoke --file ${PATHS.variables}`,
     );
 }
 
@@ -48,7 +48,7 @@ export function mayHaveSurvived(outcome: string, name: string, hosts: readonly U
       `${outcome}. However, ${describeUnchecked(hosts)}, so a secret of ${name} may still work there.`,
       `Run this on ${where}, if possible before a stopped host starts again:`,
       `  sudo troika token ${name} --revoke --file ${PATHS.variables}`,
-      "If the file has no such token, nothing has survived. If a host is lost, replacing it ends its tokens.",
+      "If the file has no such token, there is nothing more to do. If a host is lost, replacing it invalidates its tokens.",
     ].join("\n"),
   );
 }

@@ -49,8 +49,8 @@ function poolRows([pool_id, workers]: readonly [
 
 function reasonsOf({ worker_id, circuits, problems = [], failing }: WorkerView): readonly string[] {
   const reasons = problems.map(({ circuit, reason }) => {
-    if (circuit !== undefined) return `${worker_id} takes no tasks of ${circuit}: ${reason}`;
-    return `${worker_id}${circuits.length === 0 ? " takes no tasks" : ""}: ${reason}`;
+    if (circuit !== undefined) return `${worker_id} isn't accepting tasks for ${circuit}: ${reason}`;
+    return `${worker_id}${circuits.length === 0 ? " isn't accepting tasks" : ""}: ${reason}`;
   });
   return failing === undefined ? reasons : [...reasons, `${worker_id}: ${failingText(failing)}`];
 }
@@ -60,7 +60,7 @@ export function workerTable(workers: readonly WorkerView[]): string {
   const listed = table([["POOL", "STATE", "SLOTS", "CIRCUITS", "SINCE"], ...rows]);
   const reasons =
     workers.length === 0
-      ? ["No pool is connected, or this token may not see it."]
+      ? ["No pool is connected, or this token isn't allowed to see it."]
       : workers.flatMap(reasonsOf).map(printable);
   return reasons.length === 0 ? listed : [listed, "", ...reasons].join("\n");
 }

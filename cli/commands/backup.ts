@@ -43,7 +43,7 @@ export function backupCommand(command: Command): void {
         flags: BackupFlags & { readonly verify?: boolean; readonly install?: string },
       ) => {
         if ([folder, flags.install].includes("")) throw new UsageProblem("The directory name is empty.");
-        if (flags.verify) return orProblem(`${folder} cannot be read`, verify(folder, flags.json));
+        if (flags.verify) return verify(folder, flags.json);
         if (flags.install === undefined) return orProblem("The backup failed", backUp(folder, flags));
         const [{ installBackup }, { thisMachine }] = await Promise.all([
           import("../install/backup.ts"),

@@ -10,7 +10,7 @@ import { printable } from "../../src/telemetry/printable.ts";
 import { type Answered, summaryAt, survey, type View, verdictOf } from "../cluster/cluster-survey.ts";
 import { roleOf } from "../cluster/replica-role.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem, urlsOf } from "../connection/target.ts";
+import { clientFor, urlsOf } from "../connection/target.ts";
 import { servingOldHosts } from "../install/old-cluster.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 import { addMemberVerbs } from "./members.ts";
@@ -49,7 +49,7 @@ export function toleranceLine({
 }
 
 const stillServing = (old: readonly string[]): string =>
-  `unhealthy: the old cluster, which a restore has replaced, is still serving at ${old.join(" and ")}. Tasks that it accepts are never proved, so run \`sudo systemctl disable --now troika\` there, and disable troika-backup.timer too`;
+  `unhealthy: the old cluster, which a restore has replaced, is still serving at ${old.join(" and ")}. Tasks that it accepts are never proved, so run \`sudo systemctl disable --now troika\` there, and disable troika-backup.timer too. But if this restore is only a rehearsal, leave the old cluster running, and restore with --rehearsal instead`;
 
 async function showCluster({
   json,
@@ -66,7 +66,7 @@ async function showCluster({
   if (shown === undefined) {
     if (old.length > 0) throw new Problem(`The cluster is ${printable(stillServing(old))}.`);
     const failed = all.find(({ error }) => error?.code !== "unreachable") ?? all[0];
-    return orProblem("Could not read the cluster's status", Promise.reject(failed?.error));
+    throw failed?.error;
   }
   const session = all.some(({ error }) => error?.code === "unauthorized")
     ? await clientAt(shown.url)

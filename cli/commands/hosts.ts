@@ -28,32 +28,33 @@ function peerIn(text: string, flag: string, nth: number): Addressee {
   const url = originIn(rest);
   if (name === undefined || url === undefined)
     throw new UsageProblem(
-      `${flag} is "${text}", but it must be like coordinator-${nth}=https://10.0.0.${nth}:9443.`,
+      `${flag} is "${text}", but it must be a name and a URL, such as coordinator-${nth}=https://10.0.0.${nth}:9443.`,
     );
   if (!NODE_ID.test(name))
     throw new UsageProblem(
-      `A replica cannot be called "${name}": the names are coordinator-1, coordinator-2 and so on, whatever the machines are called. ` +
-        `Write, for example, ${flag.startsWith("--") ? `${flag} ` : ""}coordinator-${nth}=${url}.`,
+      `"${name}" is not a valid replica name. Replicas are named coordinator-1, coordinator-2 and so on, regardless of their host names. ` +
+        `For example: ${flag.startsWith("--") ? `${flag} ` : ""}coordinator-${nth}=${url}.`,
     );
   return { name, address: url };
 }
 
 export function withPeer(text: string, peers: InitOptions["peers"] = {}): InitOptions["peers"] {
   const { name, address } = peerIn(text, "--name", Object.keys(peers).length + 1);
-  if (name in peers) throw new UsageProblem("A replica is named twice: give each --name once.");
+  if (name in peers)
+    throw new UsageProblem(`--name lists ${name} twice. Give each replica a different name.`);
   return { ...peers, [name]: address };
 }
 
 function ownAddress(text: string): string {
   const url = originIn(text);
   if (url !== undefined) return new URL(url).origin;
-  throw new UsageProblem(`--address is "${text}", but it must be like https://10.0.0.1:9443.`);
+  throw new UsageProblem(`--address is "${text}", but it must be a URL, such as https://10.0.0.1:9443.`);
 }
 
 function entrance(text: string): string {
   if (URL.canParse(text) && /^https?:\/\//.test(text)) return text;
   throw new UsageProblem(
-    `--from is "${text}", but it must be like https://troika-entrance.example.workers.dev.`,
+    `--from is "${text}", but it must be a URL, such as https://troika-entrance.example.workers.dev.`,
   );
 }
 

@@ -36,8 +36,7 @@ function show({ json }: TargetFlags, answer: object, sentence: string): void {
 function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Result> {
   const explained = command.catch((error: unknown) => {
     if (!(error instanceof ClientError) || !UNKNOWN_OUTCOMES.has(error.code)) throw error;
-    const what =
-      "It is unknown whether the command took effect. Check `troika cluster`, or rerun the command";
+    const what = "The command may still have taken effect. Check `troika cluster`, or rerun the command";
     return orProblem(what, command);
   });
   return orProblem(failed, explained);
@@ -108,10 +107,10 @@ async function remove(node_id: string, flags: TargetFlags): Promise<void> {
   // This comes first, because the removed host may be the command's only address.
   const admins = node_id === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
   const removed = await orFailure(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
-  show(flags, removed, `${node_id} is removed.`);
+  show(flags, removed, `${node_id} was removed.`);
   for (const name of admins)
     warn(
-      `if ${node_id} was an installed host, its disk may have the token ${name}, which can work on the other hosts too. Rotate it: troika token ${name} --rotate --overlap 0`,
+      `if ${node_id} was an installed host, its disk may contain the token ${name}, which can work on the other hosts too. Rotate it: troika token ${name} --rotate --overlap 0`,
     );
 }
 

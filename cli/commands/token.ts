@@ -22,7 +22,9 @@ const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_6
 function duration(text: string): number {
   const [, amount, unit = ""] = /^(\d{1,5})([smhd])$/.exec(text === "0" ? "0s" : text) ?? [];
   if (amount === undefined)
-    throw new UsageProblem(`--overlap is "${text}", but it must be like 90s, 30m, 12h or 7d.`);
+    throw new UsageProblem(
+      `--overlap is "${text}", but it must be a duration with a unit, such as 90s, 30m, 12h or 7d.`,
+    );
   return Number(amount) * (UNITS_MS[unit] ?? 0);
 }
 
@@ -36,7 +38,7 @@ function patterns(text: string, earlier: readonly string[] = []): readonly strin
     );
   if (all.size > PATTERNS_MAX)
     throw new UsageProblem(
-      `--circuits lists ${all.size} names, but at most ${PATTERNS_MAX} are allowed: use * to cover several.`,
+      `--circuits lists ${all.size} names, but at most ${PATTERNS_MAX} are allowed. Use * to match several.`,
     );
   return [...all];
 }
@@ -48,7 +50,7 @@ function token(name: string | undefined, role: Role | undefined, flags: Flags): 
   if (file !== undefined && flags.url !== undefined && flags.out === undefined)
     throw new UsageProblem("With --file, --url works only with --out.");
   if ((list || move !== undefined) && name !== undefined)
-    throw new UsageProblem(`${list ? "--list" : "--move"} takes no name.`);
+    throw new UsageProblem(`${list ? "--list" : "--move"} doesn't accept a token name.`);
   if (move !== undefined) return moveTokens(move, flags);
   if (list) return file === undefined ? inCluster.listTokens(flags) : inFile.listTokens({ ...flags, file });
   const options = { ...flags, name: required(name, "name"), role };

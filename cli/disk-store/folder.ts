@@ -25,7 +25,7 @@ export function scratchFolder(folder: string): string {
 
 export function objectPath(folder: string, key: string): string {
   if (!key.split("/").every((segment) => SEGMENT.test(segment)))
-    throw new Error(`${JSON.stringify(key)} is not the key of an object`);
+    throw new Error(`${JSON.stringify(key)} is not a valid object key`);
   return join(folder, key);
 }
 

@@ -26,7 +26,7 @@ export class HeldParts {
   take(ticket: string): IncomingMessage {
     const body = this.#bodies.get(ticket);
     this.#bodies.delete(ticket);
-    if (body === undefined) throw new Error("the request with the part has ended");
+    if (body === undefined) throw new Error("the upload of this part was interrupted");
     return body;
   }
 }

@@ -27,7 +27,7 @@ export class Room {
     const free = Math.max(0, bavail * bsize - this.#writing_bytes);
     if (free - bytes >= kept) return;
     throw new StoreFull(
-      `the disk of the file store is too full for ${megabytes(bytes)} more (${megabytes(free)} are free, and the cluster keeps ${megabytes(kept)} for itself)`,
+      `the file store's disk is too full for another ${megabytes(bytes)} (${megabytes(free)} is free, and ${megabytes(kept)} is reserved for the database)`,
     );
   }
 

@@ -10,6 +10,8 @@ import { json } from "node:stream/consumers";
 import { finished } from "node:stream/promises";
 import { flush } from "../../process/files/flush.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { type DiskCall, STATUS_FULL } from "../../src/files/disk.ts";
 import { KEYS_MAX, StoreFull } from "../../src/files/store.ts";
 import { chunksIn } from "../system/chunks.ts";
@@ -94,7 +96,7 @@ async function answer(
       room.require(Number(query.get("bytes")), for_results);
       break;
     default:
-      throw new Error(`the disk store has no call ${pathname}`);
+      throw new Error(`the disk store doesn't support ${pathname}`);
   }
   response.writeHead(204).end();
 }
@@ -108,7 +110,7 @@ async function answerFailure(
   await finished(request.resume()).catch(() => undefined);
   if (response.headersSent) response.destroy();
   else if (error.code === "ENOSPC" || error.code === "EDQUOT")
-    response.writeHead(STATUS_FULL).end("the disk of the file store is full");
+    response.writeHead(STATUS_FULL).end("the file store's disk is full");
   else response.writeHead(error instanceof StoreFull ? STATUS_FULL : 500).end(error.message);
 }
 
@@ -122,9 +124,8 @@ async function prepare(folder: string): Promise<void> {
     for (const name of await readdir(scratch)) await rm(join(scratch, name), { recursive: true });
     await flush(dirname(folder));
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
     throw new Problem(
-      `The file store ${folder} cannot be used (${code}): it must be a writable folder that belongs to the user who runs Troika.`,
+      `${sentence(describeError(error))} The file store ${folder} must be a writable directory that belongs to the user who runs Troika.`,
     );
   }
 }
@@ -143,7 +144,7 @@ export async function serveDiskStore(folder: string, reserve_bytes = RESERVE_BYT
   const timeouts = { requestTimeout: 0, keepAliveTimeout: 0, headersTimeout: 60_000 };
   const server = createServer(timeouts, (request, response) => {
     if (hash("sha256", request.headers.authorization ?? "") !== expected)
-      response.writeHead(401, { connection: "close" }).end("the secret of the disk store is wrong");
+      response.writeHead(401, { connection: "close" }).end("wrong secret for the disk store");
     else
       answer(folder, room, held, request, response).catch((error: Error) =>
         answerFailure(error, request, response),

@@ -9,6 +9,8 @@ import { dirname, join } from "node:path";
 import { flush } from "../../process/files/flush.ts";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { unlessMissing } from "./folder.ts";
 
 const inside = (folder: string): string => join(folder, ".stamp");
@@ -17,8 +19,10 @@ const beside = (folder: string): string => `${folder}.stamp`;
 async function read(path: string): Promise<string> {
   const text = await readFile(path, "utf8")
     .catch(unlessMissing)
-    .catch(({ code }: NodeJS.ErrnoException) => {
-      throw new Problem(`${path} cannot be read (${code}): it must belong to the user who runs Troika.`);
+    .catch((error: unknown) => {
+      throw new Problem(
+        `${sentence(describeError(error, path))} The file store must belong to the user who runs Troika.`,
+      );
     });
   return text ?? "";
 }
@@ -33,7 +37,7 @@ export async function requireSameStore(folder: string): Promise<void> {
   const expected = await read(beside(folder));
   if (expected === "" || (await read(inside(folder))).includes(expected)) return;
   throw new Problem(
-    `The file store ${folder} is not the one that this host last used: mount its disk. To go on with only the files that the folder has now, delete ${beside(folder)}.`,
+    `The file store ${folder} is not the one that this host last used. Check that its disk is mounted. If that disk is lost, delete ${beside(folder)} to continue without its files.`,
   );
 }
 

@@ -14,7 +14,7 @@ export function withPublicName(text: string, earlier: readonly string[] = []): r
     isIP(address) !== 0 ? address : /[/?#\\]/.test(text) ? "" : domainToASCII(text).replace(/\.$/, "");
   if (!/^[\w:][\w:.-]*$/.test(name) || ["0.0.0.0", "::"].includes(name))
     throw new UsageProblem(
-      `--public-name is "${text}", but it must be a name or an address without a port, like queue.example.com or 203.0.113.7.`,
+      `--public-name is "${text}", but it must be a host name or IP address without a scheme or port, such as queue.example.com or 203.0.113.7.`,
     );
   return [...new Set([...earlier, name])];
 }

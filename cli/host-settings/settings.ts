@@ -1,6 +1,6 @@
 /** Reads the settings of a host from `host.json`, which `troika hosts init` writes. */
 
-import { existsSync } from "node:fs";
+import { existsSync, globSync, statSync } from "node:fs";
 import { join } from "node:path";
 import * as z from "zod";
 import { readJson } from "../../process/files/read-json.ts";
@@ -32,15 +32,23 @@ export const HOST_CERTIFICATE = { key: "host.key", certificate: "host.pem" } as 
 /** The operator can put a certificate that clients already trust into `tls` under these names. */
 export const PUBLIC_CERTIFICATE = { key: "public.key", certificate: "public.pem" } as const;
 
+function whyNotHost(directory: string): string {
+  const advice = `Specify a host's directory, or create one with \`${commandLine("hosts init")}\`.`;
+  if (!existsSync(directory)) return `${directory} doesn't exist. ${advice}`;
+  if (!statSync(directory).isDirectory()) return `${directory} is a file. ${advice}`;
+  const [first] = globSync("*/host.json", { cwd: directory }).sort();
+  return first === undefined
+    ? `${directory} has no host.json. ${advice}`
+    : `${directory} is the parent of the hosts' directories. Specify one of them, such as ${join(directory, first, "..")}.`;
+}
+
 /** @throws {Problem} */
 export function readSettings(directory: string): HostSettings {
   const path = join(directory, "host.json");
-  if (!existsSync(path))
-    throw new Problem(
-      `${directory} is not the directory of a host: \`${commandLine("hosts init")}\` creates one.`,
-    );
+  // Unlike existsSync, statSync doesn't mistake a directory that this user can't read for an empty one.
+  if (statSync(path, { throwIfNoEntry: false }) === undefined) throw new Problem(whyNotHost(directory));
   const result = settings.safeParse(readJson(path));
-  if (!result.success) throw new Problem(`${path} is wrong: ${z.prettifyError(result.error)}`);
+  if (!result.success) throw new Problem(`${path} is invalid: ${z.prettifyError(result.error)}`);
   for (const url of [result.data.public, ...Object.values(result.data.peers)]) requireSafe(url);
   return result.data;
 }
@@ -53,7 +61,7 @@ export function readVariables(path: string): Readonly<Record<string, string>> {
   const names = result.error.issues.flatMap((issue) => issue.path.map(String));
   throw new Problem(
     names.length === 0
-      ? `${path} must have a JSON object, like {"LEASE_MS": "30000"}.`
+      ? `${path} must contain a JSON object, such as {"LEASE_MS": "30000"}.`
       : `In ${path}, the value of ${names.join(" and of ")} must be a string in double quotes.`,
   );
 }
@@ -65,7 +73,7 @@ export function readVariables(path: string): Readonly<Record<string, string>> {
 export function noTokensWarning(urls: readonly string[]): string {
   const consequence = urls.every((url) => isLoopback(new URL(url).hostname))
     ? "every user and program on this machine can read and change all data"
-    : "all requests are refused";
+    : "all requests are rejected";
   return `there are no tokens, so ${consequence}: see docs/reference/hosts.md#write-the-directories`;
 }
 
@@ -73,5 +81,5 @@ export function noTokensWarning(urls: readonly string[]): string {
 export function requireSafe(url: string): void {
   const { protocol, hostname } = new URL(url);
   if (protocol === "https:" || isLoopback(hostname)) return;
-  throw new Problem(`${url} must begin with https://: only addresses of this machine may do without TLS.`);
+  throw new Problem(`${url} must begin with https://. Plain HTTP is allowed only on loopback addresses.`);
 }

@@ -59,7 +59,7 @@ function requireInitialMembers(names: readonly string[]): void {
   const usual = names.map((_, index) => `coordinator-${index + 1}`);
   if (![1, 3, 5, 7].includes(names.length) || usual.some((name) => !names.includes(name)))
     throw new UsageProblem(
-      "A new cluster has 1, 3, 5 or 7 replicas: name each with --name, from coordinator-1 on.",
+      "A new cluster needs 1, 3, 5 or 7 replicas, numbered from coordinator-1 without gaps. Pass one --name for each, such as --name coordinator-1=https://10.0.0.1:9443.",
     );
 }
 
@@ -73,13 +73,14 @@ export function keysOf(secret: string, replica: string, more: readonly string[] 
 /** @param urls where the hosts reach each other */
 export function requireAddresses(urls: readonly string[], publicPort: number): void {
   for (const url of urls) requireSafe(url);
-  if (new Set(urls).size < urls.length) throw new UsageProblem("Two replicas have the same address.");
+  if (new Set(urls).size < urls.length)
+    throw new UsageProblem("Two replicas have the same address. Give each its own host or port.");
   if (new Set(urls.map((url) => new URL(url).protocol)).size > 1)
-    throw new UsageProblem("Either all addresses must begin with https://, or none of them.");
+    throw new UsageProblem("The addresses mix http:// and https://. Use the same scheme for all hosts.");
   const taken = urls.find((url) => listeningAt(url).port === publicPort);
   if (taken !== undefined)
     throw new UsageProblem(
-      `${taken} uses the port for clients, ${publicPort}: use another port between hosts, or change --public-port.`,
+      `${taken} uses the port for clients, ${publicPort}. Use another port between hosts, such as 9443, or change --public-port.`,
     );
 }
 
@@ -90,11 +91,11 @@ async function clusterSecret(authority: string): Promise<string> {
 }
 
 function checkedVariables(path: string | undefined, loopback: boolean): Readonly<Record<string, string>> {
-  if (path !== undefined && !existsSync(path)) throw new Problem(`There is no file ${path}.`);
+  if (path !== undefined && !existsSync(path)) throw new Problem(`${path} doesn't exist.`);
   const variables = path === undefined ? {} : readVariables(path);
   if (configurationIn(path ?? "", variables).tokens === undefined && !loopback)
     throw new Problem(
-      `Clients need tokens: create one with \`${commandLine("token ops operator --file variables.json")}\`, and add --variables variables.json.`,
+      `A cluster that other machines can reach needs an operator token. Create one with \`${commandLine("token ops operator --file variables.json")}\`, and add --variables variables.json.`,
     );
   return variables;
 }
@@ -112,7 +113,7 @@ function clusterIdOf(given: string | undefined, earlier: HostSettings | undefine
   if (earlier === undefined || given === undefined || given === earlier.cluster_id)
     return given ?? earlier?.cluster_id ?? CLUSTER_ID;
   throw new UsageProblem(
-    `These hosts belong to the cluster ${earlier.cluster_id}, not ${given}: use another directory for another cluster.`,
+    `These hosts belong to the cluster ${earlier.cluster_id}, not ${given}. To create a new cluster, use a new directory.`,
   );
 }
 
@@ -146,7 +147,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   const existing = homes.map((home) => join(home, "variables.json")).find(existsSync);
   if (installed && variables !== undefined && resolve(variables) !== existing)
     throw new UsageProblem(
-      `These hosts take their settings from ${installed.directory}: leave out --variables.`,
+      `These hosts take their settings from ${installed.directory}, so leave out --variables.`,
     );
   // An existing cluster keeps its retention of inputs.
   const { INPUT_RETENTION } =

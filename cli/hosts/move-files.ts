@@ -39,7 +39,7 @@ async function requireStopped({ peers, replica }: HostSettings): Promise<void> {
   const { host, port } = listeningAt(peers[replica] ?? "");
   if ((await portState(port, host.replace(/^\[(.*)\]$/, "$1"))) === "in-use")
     throw new Problem(
-      `The host is running (port ${port} is in use): stop it first, for example with \`sudo systemctl stop troika\`.`,
+      `The host is running (port ${port} is in use). Stop it first, for example with \`sudo systemctl stop troika\`.`,
     );
 }
 
@@ -57,7 +57,7 @@ export function bucketIn(file: string, variables = readVariables(file)): FileSto
   const { file_store } = configurationIn(file, variables);
   if (file_store !== undefined && "s3" in file_store) return s3Store({ ...file_store.s3, network });
   throw new Problem(
-    `${file} specifies no bucket: add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to it.`,
+    `${file} doesn't specify a bucket. Add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to it.`,
   );
 }
 
@@ -146,7 +146,9 @@ export async function moveFiles(directory: string): Promise<string> {
   });
   // The check of the port misses a host that runs in another container.
   if ((await listKeys()).join() !== keys.join())
-    throw new Problem(`${folder} has changed during the move: stop the host, and rerun the command.`);
+    throw new Problem(
+      `${folder} changed during the move, so the host may still be running. Stop it, and rerun the command.`,
+    );
   await removeStore(folder);
   const files = new Set(keys.map((key) => key.split("/")[1])).size;
   return `Moved and checked ${files} ${files === 1 ? "file" : "files"} (${megabytes(bytes)}). The host will use the bucket when it next starts.`;

@@ -5,6 +5,6 @@ export function storeWarnings(s3_url: unknown, host_urls: readonly string[]): re
   const machines = new Set(host_urls.map((url) => new URL(url).hostname).filter((name) => !isLoopback(name)));
   if (machines.size < 2 || !isLoopback(URL.parse(String(s3_url))?.hostname ?? "")) return [];
   return [
-    "S3_URL is a loopback address, so each host looks for the file store on its own machine: use an address at which all hosts reach the same store.",
+    "S3_URL is a loopback address, so each host looks for the file store on its own machine. Use an address at which all hosts reach the same store.",
   ];
 }

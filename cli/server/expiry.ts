@@ -12,7 +12,7 @@ export function expiryOf(path: string): number {
   try {
     return Math.min(...chain.map((pem) => new X509Certificate(pem).validToDate.getTime()));
   } catch {
-    throw new Problem(`${path} must have certificates in the format PEM.`);
+    throw new Problem(`${path} is not a PEM certificate. It should start with -----BEGIN CERTIFICATE-----.`);
   }
 }
 
@@ -23,6 +23,6 @@ export function expiryWarnings(paths: readonly string[], now = Date.now()): read
     if (end > now + WARNING_MS) return [];
     const day = new Date(end).toISOString().slice(0, 10);
     const what = end > now ? `expires on ${day}` : `expired on ${day}, so connections that need it fail`;
-    return [`the certificate ${path} ${what}: see docs/hosts.md#certificates`];
+    return [`the certificate ${path} ${what}. To renew it, see docs/security.md#certificates`];
   });
 }

@@ -10,9 +10,13 @@ export async function handOver(own: OwnReplica, say: (line: string) => void): Pr
     const observed = await askOwn(own, "/observe", { what: "leadership" }, HAND_OVER_MS);
     if (observed.type !== "answer" || !(observed.result as Leadership).leads) return;
     const changed = await askOwn(own, "/membership", { change: "transfer" }, HAND_OVER_MS);
-    say(changed.type === "transferred" ? `${changed.leader} leads now` : `no other replica took over`);
+    say(
+      changed.type === "transferred"
+        ? `${changed.leader} is now the leader`
+        : `no other replica took over as the leader`,
+    );
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    say(`${own.settings.replica} could not hand leadership over: ${reason}`);
+    say(`${own.settings.replica} couldn't transfer leadership before stopping: ${reason}`);
   }
 }

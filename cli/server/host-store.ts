@@ -26,7 +26,7 @@ export async function openHostStore(
   }
   if (!(await keysIn(folder, "files/").next()).done)
     throw new Problem(
-      `S3_URL is set, but this host still has files in ${folder}: move them to the bucket with \`${commandLine(`hosts move-files ${directory}`)}\`, or remove S3_URL.`,
+      `S3_URL is set, but this host still has files in ${folder}. Move them to the bucket with \`${commandLine(`hosts move-files ${directory}`)}\`, or remove S3_URL.`,
     );
   await removeStamp(folder);
   await rm(scratchFolder(folder), { recursive: true, force: true });

@@ -12,6 +12,6 @@ export function requireKeyPair(key: string, certificate: string): void {
     // OpenSSL's message would not help.
   }
   throw new Problem(
-    `${key} does not fit ${certificate}: it must be the key of the first certificate in that file, in the format PEM and without a passphrase.`,
+    `${key} doesn't match ${certificate}. It must be the private key of the first certificate in that file, in PEM format and without a passphrase.`,
   );
 }

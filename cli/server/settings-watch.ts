@@ -55,9 +55,12 @@ export function watchSettings(
       const pending = pendingOf(changed, configuration, configurationIn(file, named));
       lastRight = changed.length === 0 ? NOTHING_PENDING : pending;
       if (changed.length === 0) return [NOTHING_PENDING];
-      return [pending, `restart this host, because ${file} has changed: ${changed.join(", ")}`];
+      return [pending, `restart this host to apply the changes in ${file}: ${changed.join(", ")}`];
     } catch (error) {
-      return [{ ...lastRight, ...WRONG }, `this host would not start again: ${(error as Error).message}`];
+      return [
+        { ...lastRight, ...WRONG },
+        `this host won't be able to restart until you fix its settings: ${(error as Error).message}`,
+      ];
     }
   }
 

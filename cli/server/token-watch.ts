@@ -24,7 +24,7 @@ export function watchTokens(file: string, folder: string, say: (line: string) =>
     if (passed !== undefined && tokens.length === 0) throw new Problem(`${file} has no tokens.`);
     writeFileSync(`${path}.new`, text, { mode: 0o600 });
     renameSync(`${path}.new`, path);
-    if (passed !== undefined) say(`the tokens of ${file} have changed, and ${tokens.length} are valid now`);
+    if (passed !== undefined) say(`the tokens in ${file} have changed (${tokens.length} loaded)`);
     passed = text;
   }
   mkdirSync(folder, { recursive: true });
@@ -35,7 +35,7 @@ export function watchTokens(file: string, folder: string, say: (line: string) =>
       trouble = undefined;
     } catch (error) {
       const { message } = error as Error;
-      if (message !== trouble) say(`the tokens stay as they were: ${message}`);
+      if (message !== trouble) say(`keeping the previous tokens: ${message}`);
       trouble = message;
     }
   }, POLL_MS).unref();

@@ -26,7 +26,7 @@ export interface WorkerdOptions {
   readonly wasm: readonly string[];
   /** Directory with the tokens, if they can change while the process runs. */
   readonly tokens?: string | undefined;
-  /** Directory in which the replica marks the clusters that it has shared with other hosts. */
+  /** Directory in which the replica records the clusters that it has been part of. */
   readonly joined?: string;
   readonly v8Flags?: readonly string[];
   /** The network for calls to other hosts. Without it, the Worker calls none. */

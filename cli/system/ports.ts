@@ -17,7 +17,7 @@ export function portState(port: number, host = LOOPBACK): Promise<PortState> {
     probe.once("error", (error: NodeJS.ErrnoException) => {
       if (error.code === "EADDRINUSE") resolve("in-use");
       else if (error.code === "EACCES") resolve("forbidden");
-      else if (error.code === "EADDRNOTAVAIL") resolve("no-such-address");
+      else if (error.code === "EADDRNOTAVAIL" || error.code === "EAFNOSUPPORT") resolve("no-such-address");
       else reject(error);
     });
     const where = host === "*" ? { port } : { port, host };

@@ -27,8 +27,14 @@ export function readCertificates(path: string): string {
 
 export function readCredentials(folder: string): Credentials {
   const [url, token, authority] = [join(folder, "url"), join(folder, "token"), join(folder, "ca.pem")];
+  if (!existsSync(folder))
+    throw new Problem(
+      `${folder} doesn't exist, or this user cannot read it. Specify a directory that \`troika token --out\` created.`,
+    );
   if (![url, token].every(existsSync))
-    throw new Problem(`${folder} must contain the files url and token, which \`troika token --out\` writes.`);
+    throw new Problem(
+      `${folder} must be a directory with the files url and token, which \`troika token --out\` writes.`,
+    );
   const secret = readText(token).trim();
   if (!/^[!-~]+$/.test(secret)) throw new Problem(`${token} must contain one token and nothing else.`);
   const urls = readText(url).trim().replaceAll(/\s+/g, ",");

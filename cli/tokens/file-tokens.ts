@@ -93,12 +93,12 @@ async function addToken(options: FileOptions): Promise<void> {
   } else {
     print(token);
     console.error(
-      `This is the token of ${described(name, { role, circuits })}. Save it now: it is not shown again, and ${file} contains only its hash.`,
+      `This is the token for ${described(name, { role, circuits })}. Save it now: it is not shown again, and ${file} contains only its hash.`,
     );
   }
   if (entries.length === 0)
     warn(
-      `${file} had no tokens. If your cluster has some in TROIKA_TOKENS, an upload of this file replaces them all. To add a token to a running cluster, leave out --file.`,
+      `${file} had no tokens. If your cluster has some in TROIKA_TOKENS, deploying this file replaces them all. To add a token to a running cluster, leave out --file.`,
     );
   if (rotate)
     console.error(
@@ -115,8 +115,9 @@ export function revokeToken(options: FileOptions): Promise<void> {
 async function removeToken({ name, file, json }: FileOptions): Promise<void> {
   const entries = await asOwnerOf(file, () => readTokens(file));
   const kept = entries.filter((entry) => entry.name !== name);
-  if (kept.length === entries.length) throw new Problem(`${file} has no token ${name}.`);
-  if (kept.length === 0) throw new Problem(`${name} is the last token in ${file}: create another one first.`);
+  if (kept.length === entries.length)
+    throw new Problem(`${file} has no token named ${name}. Use --list to see its tokens.`);
+  if (kept.length === 0) throw new Problem(`${name} is the last token in ${file}. Create another one first.`);
   await asOwnerOf(file, () => writeTokens(file, kept));
   if (json) printJson({ name, revoked: true, file });
   else if (isOfHost(file))
@@ -128,7 +129,10 @@ async function removeToken({ name, file, json }: FileOptions): Promise<void> {
 
 export async function listTokens({ file, json }: Pick<FileOptions, "file" | "json">): Promise<void> {
   const entries = await asOwnerOf(file, () => readTokens(file));
-  if (entries.length === 0) throw new Problem(`${file} has no tokens, or this user cannot read it.`);
+  if (entries.length === 0)
+    throw new Problem(
+      existsSync(file) ? `${file} has no tokens.` : `${file} doesn't exist, or this user cannot read it.`,
+    );
   const tokens = entries
     .filter((entry) => outlasts(entry, Date.now()))
     .map((entry) => ({

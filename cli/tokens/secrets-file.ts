@@ -8,6 +8,7 @@ import { flush } from "../../process/files/flush.ts";
 import { readJson, readText } from "../../process/files/read-json.ts";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
+import { describeWriteError } from "../../process/system-error.ts";
 import {
   type Configuration,
   ConfigurationError,
@@ -86,7 +87,9 @@ function secretsOf(tokens: readonly TokenEntry[]): Readonly<Record<string, strin
     else parts.push([token]);
   }
   if (parts.length > TOKEN_SECRETS_MAX)
-    throw new Problem(`${tokens.length} tokens do not fit into ${TOKEN_SECRETS_MAX} secrets: revoke some.`);
+    throw new Problem(
+      `${tokens.length} tokens don't fit in ${TOKEN_SECRETS_MAX} secrets. Revoke unused tokens, or move them into the cluster with --move.`,
+    );
   return Object.fromEntries(
     parts.map((part, at) => [at === 0 ? FIRST : `${FIRST}_${at + 1}`, JSON.stringify(part)]),
   );
@@ -112,7 +115,7 @@ export async function writeTokens(file: string, tokens: readonly TokenEntry[]): 
   try {
     await writeWhole(new Map([[file, `${JSON.stringify(secrets, undefined, 2)}\n`]]), 0o600);
   } catch (error) {
-    throw new Problem(`${file} cannot be written: ${(error as Error).message}.`);
+    throw new Problem(`The tokens were not saved: ${describeWriteError(error, file)}.`);
   }
   // Otherwise a power failure could bring the earlier file back. Not every folder can be opened or synced.
   await flush(dirname(file)).catch(() => {});
@@ -127,10 +130,10 @@ export function requireDeployable(file: string): Secrets {
     const bytes = Buffer.byteLength(String(value));
     if (bytes <= SECRET_BYTES_MAX) continue;
     const advice = name.startsWith(FIRST)
-      ? ": `troika token` spreads them over several secrets whenever it changes the file"
+      ? ". `troika token` splits the tokens across several secrets whenever it changes the file"
       : "";
     throw new Problem(
-      `In ${file}, ${name} has ${bytes} bytes, and Cloudflare allows ${SECRET_BYTES_MAX}${advice}.`,
+      `In ${file}, ${name} is ${bytes} bytes long, but Cloudflare allows only ${SECRET_BYTES_MAX}${advice}.`,
     );
   }
   return secrets;

@@ -27,7 +27,7 @@ export interface Rights {
 export function requireName(name: string): void {
   if (!TOKEN_NAME.test(name))
     throw new Problem(
-      `The name is "${name}", but it must be 1 to 64 letters, digits, dots, dashes or underscores.`,
+      `"${name}" is not a valid token name. Use 1 to 64 letters, digits, dots, dashes or underscores.`,
     );
 }
 
@@ -37,18 +37,20 @@ export function requireName(name: string): void {
  */
 export function rightsOf(options: TokenOptions, old: Rights | undefined, holder: string): Rights {
   const { name, rotate } = options;
-  if (rotate && old === undefined) throw new Problem(`${holder} has no token ${name}.`);
+  if (rotate && old === undefined)
+    throw new Problem(`${holder} has no token named ${name}. Use --list to see its tokens.`);
   if (!rotate && old !== undefined)
     throw new Problem(
-      `${holder} already has a token ${name}: choose another name, or replace it with --rotate.`,
+      `${holder} already has a token named ${name}. Choose another name, or replace it with --rotate.`,
     );
   const role = options.role ?? old?.role;
-  if (role === undefined) throw new UsageProblem(`The role is missing: use one of ${ROLES.join(", ")}.`);
+  if (role === undefined)
+    throw new UsageProblem(`The role is missing. Add one of these after the name: ${ROLES.join(", ")}.`);
   const limit = options.circuits ?? old?.circuits;
   const circuits = limit?.includes("*") ? undefined : limit;
   if (circuits !== undefined && !LIMITED_ROLES.includes(role))
     throw new UsageProblem(
-      `A token with the role ${role} cannot be limited to circuits. To lift a limit, add --circuits '*'.`,
+      `A token with the role ${role} cannot be limited to circuits. Leave out --circuits, or remove an existing limit with --circuits '*'.`,
     );
   return { role, circuits };
 }
@@ -57,7 +59,7 @@ export const described = (name: string, { role, circuits }: Rights): string =>
   `${name} (${role}${circuits ? `, limited to ${circuits.join(", ")}` : ""})`;
 
 export function printFolder(out: string, name: string, role: Role): void {
-  print(`${out} contains the cluster's address and the token of ${name} (${role}).`);
+  print(`${out} contains the cluster's address and the token for ${name} (${role}).`);
   if (role === "prover")
     print(
       `Copy it to the proving machine, and run this command there: sudo troika-pool --install ${shellWord(basename(out))}`,

@@ -6,6 +6,8 @@ import { addresses } from "../../process/addresses.ts";
 import { flush } from "../../process/files/flush.ts";
 import { GITIGNORE, ignoreInGit } from "../../process/files/git-ignore.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeWriteError } from "../../process/system-error.ts";
 import { advertisedUrls } from "../host-settings/public-names.ts";
 import { readSettings } from "../host-settings/settings.ts";
 import { asOwnerOf } from "../system/ownership.ts";
@@ -26,7 +28,7 @@ function clusterOf(file: string, flag: string | undefined): Cluster {
   const url = given ?? (TROIKA_URL && addresses("TROIKA_URL", TROIKA_URL).join(","));
   if (!url)
     throw new UsageProblem(
-      `--out needs the cluster's address, because ${file} is not a host's file: add --url.`,
+      `--out needs the cluster's address, because ${file} is not a host's file. Add --url.`,
     );
   return { url, authority: NODE_EXTRA_CA_CERTS ? readCertificates(NODE_EXTRA_CA_CERTS) : undefined };
 }
@@ -53,13 +55,13 @@ export async function createFolder(out: string, files: Readonly<Record<string, s
   } catch (error) {
     if (isCreated) await removeFolder(out);
     if (error instanceof Problem) throw error;
-    const { code, message } = error as NodeJS.ErrnoException;
-    throw code === "EEXIST" ? folderExists(out) : new Problem(`${out} cannot be written: ${message}.`);
+    const { code } = error as NodeJS.ErrnoException;
+    throw code === "EEXIST" ? folderExists(out) : new Problem(sentence(describeWriteError(error, out)));
   }
 }
 
 export const folderExists = (out: string): Problem =>
-  new Problem(`${out} already exists: specify a new directory with --out.`);
+  new Problem(`${out} already exists. Specify a new directory with --out.`);
 
 export function removeFolder(out: string): Promise<void> {
   return asOwnerOf(dirname(out), () => rmSync(out, { recursive: true }));

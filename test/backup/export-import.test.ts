@@ -1,5 +1,5 @@
 /** Backups by the command line, and what readers of operations see after a restore. */
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
@@ -61,9 +61,24 @@ test("only its owner can read an export, and one that fails leaves it alone", as
 
 test("of a file that is cut off or missing, nothing is imported", async () => {
   const file = `${backup}.cut`;
-  await expect(troika("import", file, "--url", target.url)).rejects.toThrow("cannot be read: ENOENT");
+  await expect(troika("import", file, "--url", target.url)).rejects.toThrow("doesn't exist");
   writeFileSync(file, readFileSync(backup, "utf8").split("\n").slice(0, 20).join("\n"));
-  await expect(troika("import", file, "--url", target.url)).rejects.toThrow("is not a complete export");
+  await expect(troika("import", file, "--url", target.url)).rejects.toThrow(
+    /truncated after line 20.*earlier backup/,
+  );
+  const directory = `${backup}.directory`;
+  const previous = `${directory}/generations/0000001-2026-01-01T000000Z-abc`;
+  mkdirSync(previous, { recursive: true });
+  for (const [content, cause] of [
+    [readFileSync(backup, "utf8").slice(0, -5), "is truncated"],
+    ["", "is empty"],
+    ['{\n  "threshold": 1\n}', "is not a Troika export"],
+  ] as const) {
+    writeFileSync(`${directory}/backup.jsonl`, content);
+    const importing = troika("import", directory, "--url", target.url);
+    await expect(importing).rejects.toThrow(cause);
+    await expect(importing).rejects.toThrow(previous);
+  }
   expect((await target.json("/events")).body.count).toBe(0);
 });
 

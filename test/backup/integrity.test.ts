@@ -111,7 +111,7 @@ test("without a manifest, a short file stops the import, and a missing one is a 
   truncateSync(firstPartIn(copy, file), 10);
   await expect(cli("import", copy)).rejects.toThrow(`${file.file_id} is truncated`);
   removeFile(copy, file);
-  expect((await cli("import", copy)).errors).toMatch(/could not be checked.* repeat the import/s);
+  expect((await cli("import", copy)).errors).toMatch(/could not be checked.* rerun the import/s);
   await cli("import", asOfOlderRelease(folder));
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
 });

@@ -224,7 +224,7 @@ describe("npm run troika -- token", () => {
   });
 
   test("refuses a name that exists, an unknown role and a file that it cannot read", () => {
-    expect(troika("token", "ci", "prover", "--file", file).stderr).toContain("already has a token ci");
+    expect(troika("token", "ci", "prover", "--file", file).stderr).toContain("already has a token named ci");
     const role = troika("token", "x", "admin", "--file", file);
     expect([role.status, role.stderr]).toEqual([
       2,

@@ -65,12 +65,16 @@ test("cluster --check fails if it has seen no replica", async () => {
   const url = await serve((path) =>
     answering(200, path.endsWith("/cluster") ? BLANK : { status: "healthy", raft: {} }),
   );
-  await expect(troika("cluster", "--check", "--json", "--url", url)).rejects.toThrow("knows no members");
+  await expect(troika("cluster", "--check", "--json", "--url", url)).rejects.toThrow(
+    "doesn't belong to a cluster",
+  );
 });
 
 test("a removal with an unknown outcome is not reported as not done", async () => {
   const url = await serve(() => failing(504, "commit-outcome-unknown", false));
-  await expect(troika("cluster", "remove", "coordinator-2", "--url", url)).rejects.toThrow(/^It is unknown/);
+  await expect(troika("cluster", "remove", "coordinator-2", "--url", url)).rejects.toThrow(
+    "may still have taken effect",
+  );
 });
 
 const listOf = (admin: readonly string[], ...unchecked: readonly string[]): Answer =>
@@ -93,7 +97,7 @@ test.for<[string, boolean, Answer]>([
     path.endsWith("/tokens") ? list : answering(200, { replicas, request_id: "r" }),
   );
   const { output, errors } = await troika("cluster", "remove", "coordinator-1", "--url", url);
-  expect(output).toContain("is removed");
+  expect(output).toContain("was removed");
   expect(errors.includes("troika token admin --rotate --overlap 0")).toBe(isDue);
 });
 

@@ -93,7 +93,7 @@ describe("hosts init", () => {
 
   test("refuses addresses of other machines without TLS or without tokens", async () => {
     await expect(init((nth) => `http://10.0.0.${nth}:9443`)).rejects.toThrow(/must begin with https/);
-    await expect(init((nth) => `https://10.0.0.${nth}:9443`)).rejects.toThrow(/Clients need tokens/);
+    await expect(init((nth) => `https://10.0.0.${nth}:9443`)).rejects.toThrow(/needs an operator token/);
     await init((nth) => `http://127.0.0.${nth}:9443`);
   });
 
@@ -126,14 +126,14 @@ describe("hosts init", () => {
 
   test("refuses wrong addresses, ports, names and variables", async () => {
     await expect(init(() => "https://127.0.0.1:9443")).rejects.toThrow(/same address/);
-    await expect(init((nth) => `https://127.0.0.${nth}:99443`)).rejects.toThrow(
-      /must be like coordinator-1=/,
-    );
+    await expect(init((nth) => `https://127.0.0.${nth}:99443`)).rejects.toThrow(/such as coordinator-1=/);
     const good = (nth: number) => `https://127.0.0.${nth}:9443`;
     await expect(init(good, "--from", "troika")).rejects.toThrow(
-      /--from is "troika", but it must be like https:/,
+      /--from is "troika", but it must be a URL, such as https:/,
     );
-    await expect(init(good, "--name", "coordinator-1=https://127.0.0.9:9443")).rejects.toThrow(/named twice/);
+    await expect(init(good, "--name", "coordinator-1=https://127.0.0.9:9443")).rejects.toThrow(
+      /coordinator-1 twice/,
+    );
     await expect(init((nth) => `https://127.0.0.${nth}:8443`)).rejects.toThrow(
       /uses the port for clients, 8443/,
     );
@@ -157,10 +157,10 @@ describe("hosts init", () => {
 
   test("explains that replicas have fixed names", async () => {
     await expect(hostsInit("--name", "prod-2=https://prod-2.example.com:9443")).rejects.toThrow(
-      /cannot be called "prod-2".*--name coordinator-1=https:\/\/prod-2\.example\.com:9443/,
+      /"prod-2" is not a valid replica name.*--name coordinator-1=https:\/\/prod-2\.example\.com:9443/,
     );
     await expect(hostsInit("--name", "coordinator-04=https://127.0.0.4:9443")).rejects.toThrow(
-      "cannot be called",
+      "not a valid replica name",
     );
   });
 });
@@ -206,6 +206,16 @@ test("the router of a host learns the address for clients, which decides whether
   const settings = { ...readSettings(own), public: "https://10.0.0.1:8443" };
   const file = writeConfiguration({ directory: own, settings, worker: own, wasm: [], variables: {} });
   expect(readFileSync(file, "utf8")).toContain('name = "HOST_URL", text = "https://10.0.0.1:8443"');
+});
+
+test("serve explains what is wrong with a path that isn't a host's directory", async () => {
+  await init((nth) => `http://127.0.0.${nth}:9443`);
+  await expect(troika("serve", join(directory, "hosts"))).rejects.toThrow(
+    `such as ${host("coordinator-1")}.`,
+  );
+  await expect(troika("serve", host("coordinator-9"))).rejects.toThrow("doesn't exist");
+  await expect(troika("serve", host("authority"))).rejects.toThrow("has no host.json");
+  await expect(troika("serve", host("coordinator-1/host.json"))).rejects.toThrow("is a file");
 });
 
 test("a host listens at its own address, and with the name localhost only on this machine", () => {

@@ -25,7 +25,7 @@ test("a replica is added, promoted, made the leader and removed", async () => {
   expect(JSON.parse(await output("transfer", "coordinator-4", "--json"))).toMatchObject({
     leader: "coordinator-4",
   });
-  expect(await output("remove", "coordinator-4")).toBe("coordinator-4 is removed.\n");
+  expect(await output("remove", "coordinator-4")).toBe("coordinator-4 was removed.\n");
   await expect.poll(fourth).toBeUndefined();
 });
 

@@ -121,10 +121,10 @@ test("other users of the machine can use neither the folder nor the port", async
 test("a key, such as one from an edited export, cannot leave the folder", async () => {
   writeFileSync(join(root, "outside"), "kept");
   const key = "files/../../outside";
-  expect(await put(key)).toContain("is not the key");
+  expect(await put(key)).toContain("not a valid object key");
   for (const call of ["get", "list", "delete"])
     expect(await (await callStore(worker.url, call, { key }, JSON.stringify([key]))).text()).toContain(
-      "is not the key",
+      "not a valid object key",
     );
   expect(readFileSync(join(root, "outside"), "utf8")).toBe("kept");
 });

@@ -58,7 +58,7 @@ test("after the move, the cluster grows, and its files outlive the first host", 
   const alone = await runHost(directory);
   const bytes = bytesOf("moved", 9e6);
   const { file_id } = await alone.client.files.upload(bytes);
-  await expect(move(directory)).rejects.toThrow("specifies no bucket");
+  await expect(move(directory)).rejects.toThrow("doesn't specify a bucket");
   setVariables(directory, { ...s3.variables, S3_SECRET_ACCESS_KEY: "wrong" });
   await expect(move(directory)).rejects.toThrow("The host is running");
   await alone.kill();
@@ -109,7 +109,7 @@ test("a part that arrives during the move is not deleted", async () => {
   const { directory, folder, parts } = await hostBehindRelay(() =>
     writeFileSync(join(folder, "99.a"), "late"),
   );
-  await expect(move(directory)).rejects.toThrow("has changed during the move");
+  await expect(move(directory)).rejects.toThrow("changed during the move");
   expect(readdirSync(folder)).toEqual([...parts, "99.a"]);
 });
 

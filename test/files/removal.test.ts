@@ -175,8 +175,8 @@ test("import warns of circuits and inputs whose files the new cluster cannot ser
   const empty = await start({});
   onTestFinished(() => empty.stop());
   const { errors } = await troika("import", path, "--url", empty.url);
-  expect(errors).toContain("circuit restored cannot be proved, because its file key is not served");
-  expect(errors).toMatch(/inputs and results may be missing, because file \S+ is not served/);
+  expect(errors).toContain("circuit restored cannot be proved, because its file key can't be downloaded");
+  expect(errors).toMatch(/inputs and results may be missing, because file \S+ can't be downloaded/);
 });
 
 test("unfinished uploads fill the room of their own token, and of no other", async () => {

@@ -126,7 +126,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     await step("the second host waits as a learner, and an interrupted join is repeated", async () => {
       await troika("token", "app", "submitter", "--file", first.paths.variables);
       await eventually("the host has read its file", async () =>
-        first.visible.join().includes("have changed, and 3"),
+        first.visible.join().includes("have changed (3"),
       );
       const directory = await invite(first, TWO, 2, second);
       const whole = read(directory, "invitation.json");
@@ -205,7 +205,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       for (const host of [first, second]) {
         await troika("token", "app", "--revoke", "--file", host.paths.variables);
         await eventually("the host has read its file", async () =>
-          host.visible.join().includes(`have changed, and ${host === first ? 2 : 3}`),
+          host.visible.join().includes(`have changed (${host === first ? 2 : 3}`),
         );
       }
       await eventually("the invitation is refused", () =>

@@ -131,7 +131,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
   test("moves no files through a service's link", () => {
     writeFileSync(at("private/host.json"), "{}");
     symlinkSync(at("private"), at("service/host"));
-    expect(troika("hosts move-files service/host").stderr).toContain("is not the directory of a host");
+    expect(troika("hosts move-files service/host").stderr).toContain("doesn't have permission");
   });
 
   test("uses no cache of compiled code that a service has created", () => {

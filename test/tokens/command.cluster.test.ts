@@ -85,8 +85,8 @@ test("a token is created, listed, rotated with its limit, and revoked, and the c
     expect.stringContaining(cluster.url),
   ]);
   expect(await nameOf(output.trim())).toBe("app");
-  await expect(token("app", "prover")).rejects.toThrow("already has a token app");
-  await expect(token("apq", "--rotate", "--out", at("apq"))).rejects.toThrow("has no token apq");
+  await expect(token("app", "prover")).rejects.toThrow("already has a token named app");
+  await expect(token("apq", "--rotate", "--out", at("apq"))).rejects.toThrow("has no token named apq");
   expect(existsSync(at("apq"))).toBe(false);
 
   const second = JSON.parse(await token("app", "--rotate", "--overlap", "0", "--json"));
@@ -122,14 +122,14 @@ test.each([true, false])(
     });
     await expect(token(name, "prover", "--out", out)).rejects.toThrow("rerun the command");
     vi.unstubAllGlobals();
-    await expect(token(name, "operator", "--out", out)).rejects.toThrow("specify a new directory");
+    await expect(token(name, "operator", "--out", out)).rejects.toThrow("a new directory");
     chmodSync(out, 0o777);
-    await expect(token(name, "prover", "--out", out)).rejects.toThrow("specify a new directory");
+    await expect(token(name, "prover", "--out", out)).rejects.toThrow("a new directory");
     chmodSync(out, 0o700);
     await token(name, "prover", "--out", out);
     expect([readCredentials(out).token, await nameOf(saved)]).toEqual([saved, name]);
     expect(readdirSync(out)).toEqual([".gitignore", "token", "url"]);
-    await expect(token(name, "prover", "--out", out)).rejects.toThrow("specify a new directory");
+    await expect(token(name, "prover", "--out", out)).rejects.toThrow("a new directory");
   },
 );
 
@@ -139,7 +139,7 @@ test("an operator who ends their own token and loses the answer still has the ne
   failAtPut(true);
   await expect(rotate()).rejects.toThrow("rerun the command");
   vi.unstubAllGlobals();
-  expect(await rotate()).toContain("The cluster has the token of ann");
+  expect(await rotate()).toContain("is valid");
   expect(await nameOf(readCredentials(at("ann")).token)).toBe("ann");
 });
 
@@ -148,7 +148,7 @@ test("--move keeps secrets, limits and tasks, and revives no token", async () =>
     input: { leaves: ["1", "2"], leaf_index: 0 },
   });
   const { errors } = await troika("token", "spare", "--revoke");
-  expect(errors).toMatch(/only in the variable TROIKA_TOKENS.*ops still works/s);
+  expect(errors).toMatch(/only in TROIKA_TOKENS.*ops still works/s);
   const unknown = await token("removed", "prover", "--file", file);
   const before = readFileSync(file, "utf8");
 
@@ -178,12 +178,12 @@ test("--move keeps secrets, limits and tasks, and revives no token", async () =>
 
 test("a rotation of the variable's last operator says that it needs a quorum from now on", async () => {
   const { errors } = await troika("token", "ops", "--rotate");
-  expect(errors).toMatch(/put the new one into TROIKA_TOKEN.*needs a quorum\. No operator token is left/s);
+  expect(errors).toMatch(/Put the new one in TROIKA_TOKEN.*needs a quorum\. No remaining operator token/s);
 });
 
 test("without a cluster, and on one without tokens, the command points to --file", async (context) => {
   vi.stubEnv("TROIKA_URL", "");
-  await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("created with --file");
+  await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("token with --file");
   const open = await ownCluster(context, { variables: { REPLICAS: "1" } });
   await expect(token("a", "operator", "--url", open.url)).rejects.toThrow("has no TROIKA_TOKENS");
 });

@@ -88,7 +88,7 @@ test("a second rotation does not prolong the first token, and one without overla
   ]);
   await token("ci", "--rotate", "--overlap", "0");
   expect(readTokens(file)).toHaveLength(1);
-  await expect(token("cj", "--rotate")).rejects.toThrow("has no token cj");
+  await expect(token("cj", "--rotate")).rejects.toThrow("has no token named cj");
   await expect(token("ci", "--revoke")).rejects.toThrow("is the last token");
 });
 

@@ -260,7 +260,7 @@ test("the advice of token --move leaves root its token on every host", async (co
     .rejects.toThrow("only some hosts");
   expect.soft(await statusAt(operator.url(ONE), "dropped-by-the-first")).toBe(401);
   expect(await sudo(second, "token", `admin-${TWO}`, "--rotate", "--overlap", "0")).toContain(
-    "Don't put the new one into",
+    "Don't put the new one in",
   );
   await expect.poll(() => sudo(second, "cluster").catch(String)).toContain("run `sudo troika hosts install`");
 }, 240_000);

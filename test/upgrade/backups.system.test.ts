@@ -42,7 +42,7 @@ test("what needs the newest rules waits until the upgrade is finalized, and a ba
     [exportIn(folder).split("\n")[0], JSON.stringify(token), '{"type":"end","lines":3}'].join("\n"),
   );
   await expect(cli("import", file)).rejects.toThrow(
-    "Run `troika cluster finalize`, and then repeat the import",
+    "Run `troika cluster finalize`, and then rerun the import",
   );
 
   await cluster.finalize();

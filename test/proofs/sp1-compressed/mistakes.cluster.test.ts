@@ -95,7 +95,7 @@ async function submitFour(circuit: string): Promise<void> {
 
 /** Waits until the worker shows both keys and holds no task, and returns the errors of the tasks. */
 async function paused(circuit: string): Promise<readonly string[]> {
-  const reason = new RegExp(`takes no tasks of ${circuit}: .*${OWN_KEY}.*${STALE_KEY}`);
+  const reason = new RegExp(`isn't accepting tasks for ${circuit}: .*${OWN_KEY}.*${STALE_KEY}`);
   await vi.waitFor(async () => expect((await cli("workers")).output).toMatch(reason), PATIENT);
   return vi.waitFor(async () => {
     const { items } = await client.tasks.list({ circuit });
