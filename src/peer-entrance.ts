@@ -32,10 +32,10 @@ async function mismatchOf(replica: ReplicaStub, founding: string): Promise<strin
   // This call makes a replica that has not started yet read its founding.
   if (hostFounding.id === undefined) await replica.ask("/peer/hello", "{}");
   if (founding !== (hostFounding.id ?? founding))
-    return "belongs to another founding of this cluster: see docs/disaster.md#a-second-cluster";
+    return "belongs to a separate cluster with the same ID: see docs/disaster.md#a-second-cluster";
   // The caller has joined this founding. A replica that knows nothing of that would commit the caller's tasks alone.
   if (founding === hostFounding.id && (await hasAlwaysBeenAlone(replica)))
-    return "knows no other member, so its storage may be an old copy: see docs/disaster.md";
+    return "doesn't know of any other replica, so its storage may be an old copy: see docs/disaster.md";
   return undefined;
 }
 
@@ -52,7 +52,7 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
     const key = NODE_ID.test(own) ? hosts?.keyOf(own, sender ?? "") : undefined;
     if (key === undefined || !equalDigests(key, given ?? "")) {
       if (key !== undefined && sender && NODE_ID.test(sender)) refusedKey(own, sender, own);
-      return new Response("the key is not that of the sender", { status: 403 });
+      return new Response("the key does not match the sender", { status: 403 });
     }
     const replica = stubsOf(env.REPLICA, configuration)(own);
     const { pathname } = new URL(request.url);

@@ -5,7 +5,7 @@ import { type ClusterView, NODE_ID } from "../../src/api/members.ts";
 import { ASK_PREFIX } from "../../src/protocol/remote-replica.ts";
 import type { Change, Changed, ChangeRefused, Declined, Observations } from "../../src/protocol/rpc.ts";
 import type { Introduction } from "../../src/replica/bootstrap.ts";
-import { type Addressee, type Caller, callHost } from "../server/ask-host.ts";
+import { type Addressee, type Caller, callHost, HostResponseError } from "../server/ask-host.ts";
 import type { HostFiles } from "./host-files.ts";
 
 export type Member = ClusterView["members"][number];
@@ -157,7 +157,7 @@ export class ClusterLink extends HostLink {
 
 function reasonOf(error: NodeJS.ErrnoException): string {
   if (error.name === "AbortError") return "timed out";
-  if (/ answers 403|certificate/.test(error.message))
+  if (error instanceof HostResponseError ? error.status === 403 : error.message.includes("certificate"))
     return `it has different keys, so write a new invitation there (${error.message})`;
   return error.message || (error.code ?? "no response");
 }

@@ -19,6 +19,16 @@ export interface Addressee {
   readonly address: string;
 }
 
+/** The host responded with a status other than 200. */
+export class HostResponseError extends Error {
+  readonly status: number | undefined;
+
+  constructor(path: string, status: number | undefined, body: string) {
+    super(`${path} returned HTTP ${status}: ${body}`);
+    this.status = status;
+  }
+}
+
 /** @throws if there is no answer in time */
 export function callHost<Answer>(
   { replica, keys, tls }: Caller,
@@ -39,7 +49,7 @@ export function callHost<Answer>(
     request.on("response", (response) => {
       text(response).then((answer) => {
         if (response.statusCode === 200) resolve(answer);
-        else reject(new Error(`${path} answers ${response.statusCode}: ${answer}`));
+        else reject(new HostResponseError(path, response.statusCode, answer));
       }, reject);
     });
     request.end(JSON.stringify(body));

@@ -1,6 +1,8 @@
 /** Schemas for events. The fields of known kinds are validated. Other kinds accept any object. */
+
 import * as z from "zod";
 import { consistencyParameter, eventLimitParameter, time, waitParameter } from "./fields.ts";
+import { DEFAULT_MESSAGES } from "./validation.ts";
 
 const player = z.union([z.string().min(1), z.number()], { error: "must be a string or a number" });
 const timestamp = z.union([z.number(), z.string().min(1)], { error: "must be a number or a string" });
@@ -30,17 +32,19 @@ const oneOf = (known: Readonly<Record<string, z.ZodType>>) =>
     const names = Object.keys(kinds);
     const [name] = names;
     if (name === undefined || names.length !== 1) {
-      context.addIssue({ code: "custom", message: "must have exactly one field, the kind of the event" });
+      context.addIssue({
+        code: "custom",
+        message: "must have exactly one field, named after the kind of event",
+      });
       return;
     }
     if (!kindName.test(name)) {
-      const message =
-        "must have a kind of 1 to 64 letters, digits or underscores that does not begin with a digit";
+      const message = "must have a kind of 1 to 64 letters, digits or underscores, not starting with a digit";
       context.addIssue({ code: "custom", message });
       return;
     }
     const schema = Object.hasOwn(known, name) ? (known[name] ?? body) : body;
-    for (const issue of schema.safeParse(kinds[name]).error?.issues ?? []) {
+    for (const issue of schema.safeParse(kinds[name], DEFAULT_MESSAGES).error?.issues ?? []) {
       const path = [name, ...issue.path];
       context.issues.push({ ...issue, path, input: kinds[name] } as z.core.$ZodRawIssue);
     }
@@ -55,7 +59,7 @@ export const eventSubmission = z.object({
       Ephemeral: oneOf(ephemeralKinds).meta(ONE_FIELD).optional(),
     })
     .refine((event) => (event.Critical === undefined) !== (event.Ephemeral === undefined), {
-      error: "must have exactly one of the fields Critical and Ephemeral",
+      error: "must have exactly one field, either Critical or Ephemeral",
     })
     .meta(ONE_FIELD),
 });
@@ -80,7 +84,7 @@ export const appended = z
   .meta({ id: "EventAppended" });
 export type Appended = z.output<typeof appended>;
 
-const afterSentence = "must be a seq, the id of an event in a stream, or latest";
+const afterSentence = "must be a sequence number, an event ID from a stream, or latest";
 
 /** The `seq` of an event. With system events: the log index and the number of the event in that log entry. */
 export const eventPosition = z

@@ -9,16 +9,16 @@ export function isFlagged({ failing, state }: Pick<WorkerView, "failing" | "stat
 }
 
 export function failingText({ failures, final_errors, error }: NonNullable<WorkerView["failing"]>): string {
-  const attempts = failures === 1 ? "Its last attempt has" : `Its last ${failures} attempts have`;
+  const attempts = failures === 1 ? "Its last attempt" : `Its last ${failures} attempts`;
   const effect =
     final_errors === undefined
-      ? "Tasks that no other worker proves wait for a repair."
-      : `It has ended ${final_errors} of these tasks for good: if their inputs are right, repair it and retry them.`;
+      ? "Tasks that no other worker can prove will wait until it is fixed."
+      : `${final_errors} of these tasks failed permanently. If their inputs are valid, fix the worker and retry them.`;
   const last = error === undefined ? "" : ` Last error: ${headline(error)}`;
   return `${attempts} failed. ${effect}${last}`;
 }
 
 /** Stands where the time left would. */
 export function repairText({ error }: { readonly error?: string | undefined }): string {
-  return error ? `waits for a repair: ${headline(error)}` : "waits for a repair";
+  return error ? `waiting for a worker to be fixed: ${headline(error)}` : "waiting for a worker to be fixed";
 }

@@ -33,7 +33,7 @@ export const LIST_LIMIT_MAX = 500;
 export const LIST_LIMIT_DEFAULT = 50;
 
 function wholeParameter(min: number, max: number) {
-  const text = `must be a whole number from ${min} to ${max}`;
+  const text = `must be an integer from ${min} to ${max}`;
   return z
     .string({ error: text })
     .regex(/^\d{1,16}$/, { error: text })
@@ -99,6 +99,12 @@ export const problemSchema = z
     title: z.string(),
     status: z.int(),
     detail: z.string(),
+    http_hint: z
+      .string()
+      .optional()
+      .describe(
+        "Advice that applies only if you call the HTTP API directly, such as a route or header to use.",
+      ),
     instance: z.string().describe("The path of the request."),
     code: z.string().describe("Identifies the kind of error. Use this field to decide what to do."),
     retryable: z.boolean().describe("Whether the same request may succeed later."),

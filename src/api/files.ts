@@ -14,7 +14,7 @@ export const fileId = z.uuid();
 export const fileAnnouncement = z.object({
   sha256: z
     .string()
-    .regex(/^[0-9a-fA-F]{64}$/, { error: "must have 64 hexadecimal digits" })
+    .regex(/^[0-9a-fA-F]{64}$/, { error: "must be 64 hexadecimal digits" })
     .toLowerCase(),
   bytes: z.int().min(0),
 });
@@ -84,11 +84,11 @@ export const submittedFiles = namedFiles
   .refine(
     (files) => Object.values(files).reduce((sum, { url = "" }) => sum + url.length, 0) <= URL_CHARACTERS_MAX,
     {
-      error: `must have at most ${URL_CHARACTERS_MAX} characters of URLs`,
+      error: `must not contain more than ${URL_CHARACTERS_MAX} characters of URLs in total`,
     },
   )
   .refine((files) => Object.values(files).every(({ bytes = 0 }) => bytes <= FILE_BYTES_MAX), {
-    error: `must have at most ${FILE_BYTES_MAX} bytes each`,
+    error: `must be at most ${FILE_BYTES_MAX} bytes each`,
   })
   .transform((files): NamedFiles | undefined => {
     const named = Object.entries(files).map(([name, { file_id, url, ...rest }]) => [

@@ -17,7 +17,7 @@ export function decodeText(bytes: Uint8Array): string {
     const encoding = encodingOf(bytes);
     return (encoding === "utf-8" ? utf8 : new TextDecoder(encoding, STRICT)).decode(bytes);
   } catch (error) {
-    if (error instanceof TypeError) throw new SyntaxError("the text is neither UTF-8 nor UTF-16");
+    if (error instanceof TypeError) throw new SyntaxError("the text must be encoded as UTF-8 or UTF-16");
     throw error;
   }
 }
@@ -63,10 +63,10 @@ export function parseJsonText(text: string): ReturnType<typeof JSON.parse> {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     const { word, place } = unexpectedIn(text);
-    if (word !== "") throw new SyntaxError(`Unexpected ${word}${place}: JSON has only finite numbers`);
+    if (word !== "") throw new SyntaxError(`Unexpected ${word}${place}: JSON allows only finite numbers`);
     if (!error.message.includes('"')) throw error;
     throw new SyntaxError(
-      `Unexpected character${place}, such as text without double quotes or a comma before ]`,
+      `Unexpected character${place}; check for missing double quotes or a trailing comma`,
     );
   }
 }

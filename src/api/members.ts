@@ -5,7 +5,7 @@ import { degraded, fileStoreError, refusals } from "./overview.ts";
 
 export const NODE_ID = /^coordinator-[1-9]\d{0,3}$/;
 export const NOT_FINALIZED =
-  "the upgrade is not finalized, so the cluster can still go back and lacks the newest features: once all replicas run this release, run `troika cluster finalize`";
+  "the upgrade is not finalized, so the newest features are disabled and you can still roll back. Once all replicas run this release, run `troika cluster finalize`";
 const ADDRESS_CHARACTERS_MAX = 256;
 const nodeId = z
   .string({ error: "must be the name of a replica, like coordinator-4" })
@@ -22,7 +22,7 @@ export const memberAddition = z.object({
       "The region where Cloudflare should run the replica. It has no effect if the replica has run before.",
     ),
   address: z
-    .string({ error: "must be a text" })
+    .string({ error: "must be a string" })
     .max(ADDRESS_CHARACTERS_MAX, `must have at most ${ADDRESS_CHARACTERS_MAX} characters`)
     .regex(ADDRESS, "must be the https URL of a host, or the name of a binding like REPLICA_2")
     .optional()

@@ -24,11 +24,11 @@ const TTL_MS_MAX = 10 * 365 * 86_400_000;
 
 const RESERVED = "export";
 export const operationId = identifier.refine((id) => id !== RESERVED, {
-  error: `cannot be ${RESERVED}: GET /api/v1/operations/${RESERVED} is another route`,
+  error: `cannot be ${RESERVED}, because GET /api/v1/operations/${RESERVED} is a separate route`,
 });
 
 const TIMESTAMP_CHARACTERS_MAX = 40;
-const timestampSentence = `must be milliseconds since 1970 or an RFC 3339 time of at most ${TIMESTAMP_CHARACTERS_MAX} characters`;
+const timestampSentence = `must be a Unix time in milliseconds, or an RFC 3339 time of at most ${TIMESTAMP_CHARACTERS_MAX} characters`;
 
 export const operationSubmission = z.object({
   type: identifier.describe("The kind of operation. Handlers use it to decide what to do."),

@@ -161,6 +161,12 @@ export const overview = z
     file_store_error: fileStoreError,
     last_backup_at: time.optional().describe("When the last known backup succeeded."),
     warnings: z.array(z.string()),
+    unresponsive: z
+      .record(z.string(), z.string())
+      .optional()
+      .describe(
+        "Maps each replica that has stopped responding to the text that `warnings` uses to report it.",
+      ),
     replicas: z.array(replicaOverview),
     tasks: z
       .record(taskStatus, count)

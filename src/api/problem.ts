@@ -36,12 +36,12 @@ const kinds = {
   "method-not-allowed": { status: 405, title: "Method not allowed", retryable: false },
   "lease-superseded": { status: 409, title: "Lease superseded", retryable: false },
   "count-mismatch": { status: 409, title: "Unexpected number of tasks", retryable: false },
-  "task-conflict": { status: 409, title: "Not possible in the task's status", retryable: false },
-  "circuit-exists": { status: 409, title: "Name of another circuit", retryable: false },
+  "task-conflict": { status: 409, title: "Task status conflict", retryable: false },
+  "circuit-exists": { status: 409, title: "Circuit name already in use", retryable: false },
   "circuit-retired": { status: 409, title: "Circuit retired", retryable: false },
   "circuit-limit": { status: 409, title: "Too many circuits", retryable: false },
   "tokens-off": { status: 409, title: "Cluster runs without tokens", retryable: false },
-  "token-conflict": { status: 409, title: "Conflict with a token", retryable: false },
+  "token-conflict": { status: 409, title: "Token conflict", retryable: false },
   "token-limit": { status: 409, title: "Too many tokens", retryable: false },
   "boot-superseded": { status: 409, title: "Worker process superseded", retryable: false },
   "member-exists": { status: 409, title: "Already a member", retryable: false },
@@ -56,16 +56,16 @@ const kinds = {
   "file-complete": { status: 409, title: "File already complete", retryable: false },
   "file-incomplete": { status: 409, title: "Parts are missing", retryable: false },
   "file-in-use": { status: 409, title: "File in use", retryable: false },
-  "file-limit": { status: 409, title: "No room for files", retryable: false },
-  "file-lost": { status: 410, title: "File missing in the store", retryable: false },
+  "file-limit": { status: 409, title: "File storage limit reached", retryable: false },
+  "file-lost": { status: 410, title: "File missing from the store", retryable: false },
   "events-compacted": { status: 410, title: "Events no longer stored", retryable: false },
   "too-large": { status: 413, title: "Too large", retryable: false },
   "range-not-satisfiable": { status: 416, title: "Range outside the file", retryable: false },
-  "hash-mismatch": { status: 422, title: "File has another hash", retryable: false },
+  "hash-mismatch": { status: 422, title: "File hash mismatch", retryable: false },
   "proof-invalid": { status: 422, title: "Proof invalid", retryable: false },
-  "key-refused": { status: 422, title: "Verifying key refused", retryable: false },
+  "key-refused": { status: 422, title: "Verifying key rejected", retryable: false },
   "idempotency-key-reused": { status: 422, title: "Idempotency key reused", retryable: false },
-  "operation-id-reused": { status: 422, title: "Operation id reused", retryable: false },
+  "operation-id-reused": { status: 422, title: "Operation ID reused", retryable: false },
   "operation-failed": { status: 422, title: "Operation failed", retryable: false },
   "import-invalid": { status: 422, title: "Line cannot be imported", retryable: false },
   "upgrade-required": { status: 426, title: "WebSocket required", retryable: false },
@@ -76,14 +76,14 @@ const kinds = {
   "no-leader": { status: 503, title: "No leader", retryable: true },
   "not-founded": { status: 503, title: "Cluster not initialized yet", retryable: true },
   "storage-lost": { status: 503, title: "Replica lost its storage", retryable: true },
-  "replica-failed": { status: 503, title: "Replica fails repeatedly", retryable: true },
+  "replica-failed": { status: 503, title: "Replica keeps failing", retryable: true },
   "state-differs": { status: 503, title: "Replica state differs", retryable: true },
   removed: { status: 503, title: "Replica removed", retryable: true },
   "transfer-failed": { status: 503, title: "Leadership transfer failed", retryable: true },
   "import-in-progress": { status: 503, title: "Import in progress", retryable: true },
   overloaded: { status: 503, title: "Overloaded", retryable: true },
   "upgrade-pending": { status: 409, title: "Upgrade pending", retryable: false },
-  "version-unknown": { status: 503, title: "Replica runs older code", retryable: true },
+  "version-unknown": { status: 503, title: "Replica runs an older release", retryable: true },
   "replica-stopped": { status: 503, title: "Replica stopped", retryable: true },
   "replica-unreachable": { status: 503, title: "Replica unreachable", retryable: true },
   "not-configured": { status: 503, title: "Not configured", retryable: false },
@@ -95,6 +95,17 @@ const kinds = {
   "commit-outcome-unknown": { status: 504, title: "Commit outcome unknown", retryable: true },
 } as const satisfies Record<ProblemCode, ProblemKind>;
 
+const DEFAULT_HTTP_HINTS: Partial<Record<ProblemCode, string>> = {
+  "circuit-unknown": "GET /api/v1/circuits lists the available circuits",
+  "task-not-found":
+    "check the ID, or list your tasks with GET /api/v1/tasks; finished tasks are deleted after the retention period",
+  "proof-not-found":
+    "GET /api/v1/tasks/{task_id}?wait=30 waits for the task to finish, and shows its error if it failed",
+  "worker-unknown":
+    "GET /api/v1/workers lists the workers, and PUT /api/v1/workers/{worker_id} registers one",
+  "token-unknown": "GET /api/v1/tokens lists the tokens",
+};
+
 /** One invalid field. `pointer` is a JSON pointer into the body. `detail` names the field. */
 export interface FieldError {
   readonly pointer: string;
@@ -104,7 +115,10 @@ export interface FieldError {
 /** An expected failure, without the fields that depend on the request. */
 export interface Problem {
   readonly code: ProblemCode;
+  /** Every client shows this text, so it names its subject, and gives only advice that suits any reader. */
   readonly detail: string;
+  /** Advice about routes, headers or curl, which the CLI and the client libraries don't show. */
+  readonly http_hint?: string;
   readonly errors?: readonly FieldError[];
   /** Sent as `Retry-After` with status 429 or 503, in whole seconds. The default is 1 s. */
   readonly retry_after_ms?: number;
@@ -151,11 +165,13 @@ export function problemBody(
   request: { readonly instance: string; readonly request_id: string },
 ): ProblemBody {
   const { status, title, retryable } = kinds[failure.code];
+  const hint = failure.http_hint ?? DEFAULT_HTTP_HINTS[failure.code];
   return {
     type: `urn:troika:problem:${failure.code}`,
     title,
     status,
     detail: failure.detail,
+    ...(hint !== undefined && { http_hint: hint }),
     instance: request.instance,
     code: failure.code,
     retryable,

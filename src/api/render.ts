@@ -106,7 +106,7 @@ export function renderWorker(worker: shown.WorkerView): WorkerView {
 }
 
 function renderPause({ until, failures }: NonNullable<shown.WorkerView["paused"]>): WorkerView["paused"] {
-  const reason = `the last ${failures} tasks of this worker failed. GET /api/v1/tasks/{task_id}/attempts shows the errors. During the pause, the worker gets no task that has failed twice. An accepted proof or a restart of the worker ends the pause early`;
+  const reason = `this worker's last ${failures} tasks failed; see their attempts for the errors. While it is paused, it won't receive tasks that have already failed twice. The pause ends early if it delivers a valid proof or restarts`;
   return { until: renderTime(until), reason };
 }
 

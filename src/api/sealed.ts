@@ -6,7 +6,9 @@ export const RECIPIENTS_MAX = 16;
 
 export const recipient = z
   .string()
-  .regex(/^age1[02-9ac-hj-np-z]{58}$/, { error: "must be an X25519 recipient of age, like age1…" });
+  .regex(/^age1[02-9ac-hj-np-z]{58}$/, {
+    error: "must be an age X25519 recipient (a public key that starts with age1)",
+  });
 
 export const sealed = z
   .strictObject({
@@ -16,7 +18,7 @@ export const sealed = z
     envelope: z
       .string()
       .regex(/^\s*-----BEGIN AGE ENCRYPTED FILE-----/, {
-        error: "must be an armored age file, as `age --armor` writes it",
+        error: "must be an ASCII-armored age file, as written by `age --armor`",
       })
       .describe(
         "An armored age file that contains the JSON `{circuit, input, public?, expect?, files?, result_to?}`.",

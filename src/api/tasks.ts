@@ -48,7 +48,7 @@ export const requiredLabels = z.preprocess(
     const names = typeof given === "object" && given !== null ? Object.keys(given) : [];
     if (names.length > REQUIRED_LABELS_MAX)
       context.addIssue(`must have at most ${REQUIRED_LABELS_MAX} labels`);
-    else if (names.includes("__proto__")) context.addIssue("must have no label __proto__");
+    else if (names.includes("__proto__")) context.addIssue("must not contain a label named __proto__");
     return given;
   },
   z.record(z.string().min(1).max(64), z.string().max(256)),
@@ -241,7 +241,11 @@ export const bulkRequest = z
   .refine(
     ({ filter, expected_count, dry_run }) =>
       dry_run || expected_count !== undefined || Object.values(filter).some((value) => value !== undefined),
-    { path: ["filter"], error: "must have at least one condition, or the request must have expected_count" },
+    {
+      path: ["filter"],
+      error:
+        "must have at least one condition; to select all tasks, confirm their number with expected_count",
+    },
   );
 export type BulkRequest = z.input<typeof bulkRequest>;
 
@@ -479,18 +483,18 @@ export const taskListParameters = z.object({
   id: z
     .string()
     .regex(/^[0-9a-fA-F-]{4,36}((…|\.\.\.)[0-9a-fA-F-]{0,32})?$/, {
-      error: "must be 4 or more characters of a task id, or a short id like 019b5f3a…c41d",
+      error: "must be at least 4 characters of a task ID, or a short ID like 019b5f3a…c41d",
     })
     .transform((text) => text.toLowerCase().replace("...", "…"))
     .optional()
     .describe("Part of the task's ID, or its beginning and end separated by `…` or `...`."),
   unmatched: z
-    .literal("true", { error: "must be true, or be left out" })
+    .literal("true", { error: "must be true or omitted" })
     .transform(() => true)
     .optional()
     .describe("Only tasks that are `unmatched`."),
   attempted: z
-    .literal("true", { error: "must be true, or be left out" })
+    .literal("true", { error: "must be true or omitted" })
     .transform(() => true)
     .optional()
     .describe("Only tasks that have been assigned at least once."),

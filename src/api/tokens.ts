@@ -9,9 +9,9 @@ export const tokenName = z
   .string()
   .regex(TOKEN_NAME, "must be 1 to 64 letters, digits, dots, dashes or underscores");
 export const tokenRole = z.enum(ROLES, { error: `must be one of ${ROLES.join(", ")}` });
-export const tokenHash = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
+export const tokenHash = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lowercase hex digits");
 export const tokenCircuits = z
-  .array(z.string().regex(CIRCUIT_PATTERN, "must be the name of a circuit, in which * stands for any text"))
+  .array(z.string().regex(CIRCUIT_PATTERN, "must be a circuit name, optionally with * as a wildcard"))
   .min(1)
   .max(PATTERNS_MAX)
   .readonly();

@@ -37,50 +37,72 @@ export function pointer(path: readonly PropertyKey[]): string {
 const typeNames: Readonly<Record<string, string>> = {
   string: "a string",
   number: "a number",
-  int: "a whole number",
+  int: "an integer",
   boolean: "true or false",
   array: "a list",
   object: "an object",
   record: "an object",
-  nonoptional: "given",
+  tuple: "a list",
 };
 
-const units: Readonly<Record<string, string>> = { string: " characters", array: " items" };
+const units: Readonly<Record<string, string>> = { string: "character", array: "item" };
 
-function predicate(issue: Issue): string {
+function limitMessage(origin: string, comparison: string, limit: number | bigint): string {
+  const unit = units[origin];
+  if (unit === undefined) return `must be ${comparison} ${limit}`;
+  return `must have ${comparison} ${limit} ${unit}${limit === 1 ? "" : "s"}`;
+}
+
+function choiceMessage(choices: readonly unknown[]): string {
+  return `must be ${choices.length === 1 ? "" : "one of "}${choices.map(String).join(", ")}`;
+}
+
+function typeMessage({
+  expected,
+  input,
+  inst,
+  path = [],
+}: z.core.$ZodRawIssue<z.core.$ZodIssueInvalidType>): string {
+  if (expected === "nonoptional") return "is missing";
+  const type = typeNames[expected] ?? expected;
+  if (input === undefined) return `is missing: it must be ${type}`;
+  if ((expected === "object" || expected === "record") && path.length > 0)
+    return `must be an object like ${outline(inst as z.core.$ZodType)}`;
+  return `must be ${type}${typeof input === "string" ? ", not a string" : ""}`;
+}
+
+function defaultMessage(issue: z.core.$ZodRawIssue): string {
   switch (issue.code) {
     case "invalid_type":
-      return `must be ${typeNames[issue.expected] ?? issue.expected}`;
+      return typeMessage(issue);
     case "too_small":
-      if (issue.origin in units) return `must have at least ${issue.minimum}${units[issue.origin]}`;
-      return `must be ${issue.inclusive === false ? "above" : "at least"} ${issue.minimum}`;
+      return limitMessage(issue.origin, issue.inclusive === false ? "above" : "at least", issue.minimum);
     case "too_big":
-      if (issue.origin in units) return `must have at most ${issue.maximum}${units[issue.origin]}`;
-      return `must be ${issue.inclusive === false ? "below" : "at most"} ${issue.maximum}`;
+      return limitMessage(issue.origin, issue.inclusive === false ? "below" : "at most", issue.maximum);
     case "invalid_value":
-      return `must be ${issue.values.length === 1 ? "" : "one of "}${issue.values.map(String).join(", ")}`;
+      return choiceMessage(issue.values);
     case "invalid_format":
-      return issue.format === "uuid" ? "must be a UUID" : issue.message;
+      if (issue.format === "regex") return `must match the pattern ${issue.pattern}`;
+      return issue.format === "uuid" ? "must be a UUID" : `must be a valid ${issue.format}`;
     case "unrecognized_keys":
       return `has unknown fields: ${issue.keys.join(", ")}`;
+    case "invalid_key":
+      return `is not a valid name: it ${issue.issues[0]?.message}`;
+    case "invalid_union":
+      return Array.isArray(issue.options)
+        ? choiceMessage(issue.options)
+        : "does not match any of the accepted formats";
     default:
-      return issue.message;
+      return "is not valid";
   }
 }
 
-/**
- * Messages from the schemas of this project are used. They begin with the name of the field, or continue it ("must be …").
- * Messages of zod are replaced.
- */
+/** Parse options that replace zod's messages. A schema's own message takes precedence. */
+export const DEFAULT_MESSAGES: z.core.ParseContext<Issue> = { error: defaultMessage };
+
+/** Every message is written to follow the name of its field, as in "must be a string". */
 function sentence(issue: Issue, of: Subject): string {
-  const name = fieldName(issue.path);
-  if (name !== "" && issue.message.startsWith(name)) return issue.message;
-  const subject = name === "" ? of.name : name;
-  if (issue.code === "invalid_type" && issue.message.endsWith("received undefined")) {
-    return `${subject} is missing: it ${predicate(issue)}`;
-  }
-  const own = /^(must|is|has|cannot) /.test(issue.message);
-  return `${subject} ${own ? issue.message : predicate(issue)}`;
+  return `${fieldName(issue.path) || of.name} ${issue.message}`;
 }
 
 function fieldErrors(issues: readonly Issue[], of: Subject): readonly FieldError[] {
@@ -112,17 +134,10 @@ function outline(schema: z.core.$ZodType): string {
   return `{${shown.map(([name, field]) => `"${name}": ${outline(field)}`).join(", ")}}`;
 }
 
-const showingObjects: z.core.ParseContext<Issue> = {
-  error: ({ code, expected, input, inst, path = [] }) =>
-    code === "invalid_type" && typeNames[expected] === "an object" && input !== undefined && path.length > 0
-      ? `must be an object like ${outline(inst as z.core.$ZodType)}`
-      : undefined,
-};
-
 /** Returns undefined if zod exceeds the stack, because of deep nesting or many errors. */
 function tryParse<Schema extends z.ZodType>(schema: Schema, value: unknown) {
   try {
-    return schema.safeParse(value, showingObjects);
+    return schema.safeParse(value, DEFAULT_MESSAGES);
   } catch (error) {
     if (error instanceof RangeError) return undefined;
     throw error;

@@ -42,41 +42,45 @@ const NAMED_PARENTS_MAX = 5;
 const REASONS: { readonly [For in Wait["for"]]: (task: Task, wait: Wait) => string } = {
   parents: (_, { parents = [] }) => {
     const more = parents.length > NAMED_PARENTS_MAX ? ` and ${parents.length - NAMED_PARENTS_MAX} more` : "";
-    return `The task waits for the result of ${parents.slice(0, NAMED_PARENTS_MAX).join(", ")}${more}.`;
+    return `Waiting for the result of ${parents.slice(0, NAMED_PARENTS_MAX).join(", ")}${more}.`;
   },
-  "start-time": () => "The task waits for the end of its delay.",
-  resume: ({ circuit }) => `The circuit ${circuit} is paused. The task waits until an operator resumes it.`,
-  worker: ({ circuit }, { unable }) =>
-    `No worker proves ${circuit}.${unable === undefined ? " Either no pool is connected, or the pools have no command for this circuit, or their tokens or settings exclude it." : ` The worker ${unable} says why it cannot: see the list of workers, or \`troika workers\`.`}`,
+  "start-time": () => "Waiting for its scheduled start time.",
+  resume: ({ circuit }) => `The circuit ${circuit} is paused. The task will run once an operator resumes it.`,
+  worker: ({ circuit }, { unable, no_workers }) => {
+    if (no_workers) return "No pool is connected. Start one with `troika pool`.";
+    return unable === undefined
+      ? `No worker can prove ${circuit}. Check that a pool has a prover for this circuit, and that its token and settings allow it.`
+      : `No worker can prove ${circuit}. ${unable} has reported a problem: run \`troika workers\` to see it.`;
+  },
   "matching-worker": ({ circuit, requires, sealed_to }) => {
     const needs = [
       sealed_to && `the key for ${sealed_to} in its TROIKA_IDENTITY_FILE`,
       requires && `the labels ${JSON.stringify(requires)}`,
     ].filter(Boolean);
-    return `No worker of ${circuit} has what the task needs${needs.length === 0 ? "" : `, such as ${needs.join(" and ")}`}.`;
+    return `No worker for ${circuit} ${needs.length === 0 ? "has the capabilities that this task requires" : `meets this task's requirements, which include ${needs.join(" and ")}`}.`;
   },
-  "paused-worker": () => "The workers that could take the task are paused, because their last tasks failed.",
-  "other-worker": () => "The task waits for a worker that has not just failed it.",
-  retry: () => "The task waits for its next try.",
-  turn: () => "The task waits for its turn at a worker.",
+  "paused-worker": () => "All eligible workers are paused, because their recent tasks failed.",
+  "other-worker": () => "Waiting for a worker that hasn't already failed this task.",
+  retry: () => "Waiting to be retried.",
+  turn: () => "Waiting for a free worker.",
   heartbeat: ({ worker_id }) =>
-    `The task came from a backup, and waits to hear whether ${worker_id} still proves it.`,
-  files: ({ worker_id }) => `${worker_id} downloads the task's files.`,
-  slot: ({ worker_id }) => `${worker_id} has the task, and first finishes another proof.`,
-  proof: ({ worker_id }) => `${worker_id} proves the task.`,
-  delivery: ({ worker_id }) => `${worker_id} has the result, and delivers it.`,
+    `The task was restored from a backup. Waiting for ${worker_id} to confirm that it is still proving it.`,
+  files: ({ worker_id }) => `${worker_id} is downloading the task's files.`,
+  slot: ({ worker_id }) => `${worker_id} will start the task after it finishes another proof.`,
+  proof: ({ worker_id }) => `${worker_id} is proving the task.`,
+  delivery: ({ worker_id }) => `${worker_id} is delivering the result.`,
 };
 
-const FAULTS = { machine: "a fault of its machine", transient: "a passing fault" } as const;
+const FAULTS = { machine: "a problem with that machine", transient: "a temporary error" } as const;
 
 function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>): string {
   return excused
-    ? `${worker_id} failed, which spent no attempt because other tasks fail too. They wait for a repair of the prover or the machine.`
-    : `${worker_id} failed through ${FAULTS[cause]}, which spent no attempt.`;
+    ? `The last attempt failed on ${worker_id}. Other tasks are failing too, so it doesn't count toward max_attempts. Check the prover and its machine.`
+    : `The last attempt failed on ${worker_id} because of ${FAULTS[cause]}, so it doesn't count toward max_attempts.`;
 }
 
 function interruptionSentence(count: number): string {
-  return `It went to the end of the queue, because ${count} pools were stopped while they proved it. Check whether its proof gets machines evicted, or takes longer than they stay.`;
+  return `The task was moved to the back of the queue, because pool shutdowns interrupted it ${count} times. Check whether the proof causes machines to be evicted, or takes longer than they stay up.`;
 }
 
 export function renderWaiting(task: Task, wait: Wait): Waiting {
@@ -85,7 +89,7 @@ export function renderWaiting(task: Task, wait: Wait): Waiting {
     fault && faultSentence(fault),
     REASONS[wait.for](task, wait),
     interruptions && interruptionSentence(interruptions),
-    note && `It reports: ${validText(note)}`,
+    note && `The worker reports: ${validText(note)}`,
   ];
   return {
     for: wait.for,

@@ -302,7 +302,7 @@ function contradiction(c: Configuration): Contradiction | undefined {
     return {
       variable: "LOCATION_HINTS",
       effective: c.location_hints.join(","),
-      allowed: `empty or name ${c.replicas} hints, one for each replica (REPLICAS is ${c.replicas})`,
+      allowed: `empty, or a list of ${c.replicas} hints, one for each replica (REPLICAS is ${c.replicas})`,
     };
   }
   const hints = c.jurisdiction && HINTS_WITHIN[c.jurisdiction];
@@ -310,7 +310,7 @@ function contradiction(c: Configuration): Contradiction | undefined {
     return {
       variable: "LOCATION_HINTS",
       effective: c.location_hints.join(","),
-      allowed: `empty or name only ${hints.join(" and ")} (JURISDICTION is ${c.jurisdiction})`,
+      allowed: `empty, or limited to ${hints.join(" and ")} (JURISDICTION is ${c.jurisdiction})`,
     };
   }
   if (c.heartbeat_ms >= c.leader_stickiness_ms) {
@@ -361,9 +361,7 @@ const secret: ReadonlySet<string> = new Set([
 
 function sentence(variable: string, value: unknown, allowed: string): ConfigurationError {
   const shown =
-    secret.has(variable) || MORE_TOKENS.test(variable)
-      ? "not readable"
-      : (JSON.stringify(value) ?? String(value));
+    secret.has(variable) || MORE_TOKENS.test(variable) ? "invalid" : (JSON.stringify(value) ?? String(value));
   return new ConfigurationError(`${variable} is ${shown}, but it must be ${allowed}.`);
 }
 
@@ -405,7 +403,8 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
   };
   for (const [old, name] of Object.entries(renamed)) {
     take(old, name);
-    if (name in given) log({ level: "warn", replica: "-", message: `the variable ${old} is now ${name}` });
+    if (name in given)
+      log({ level: "warn", replica: "-", message: `the variable ${old} has been renamed to ${name}` });
   }
   for (const name of Object.keys(variables.shape)) take(name, name);
   warnOfTypos(env);
@@ -418,7 +417,7 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
   }
   const lacking = S3_VARIABLES.find((name) => given[name] === undefined);
   if (given.S3_URL !== undefined && lacking !== undefined)
-    throw new ConfigurationError(`${lacking} is not set, but S3_URL needs it.`);
+    throw new ConfigurationError(`${lacking} is required when S3_URL is set.`);
   const file_store = storeSettings(result.data, env);
   const more = moreTokens(env);
   if (more.length > 0) result.data.TROIKA_TOKENS = [...(result.data.TROIKA_TOKENS ?? []), ...more];

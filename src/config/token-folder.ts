@@ -20,7 +20,8 @@ export function tokensIn<Token>(folder: object): CurrentTokens<Token> {
     // The clock can also be set back.
     if (known === undefined || Math.abs(at - known.at) > FRESH_MS) {
       const response = await (folder as Folder).fetch(`http://folder/${TOKENS_FILE}`);
-      if (!response.ok) throw new Error(`${TOKENS_FILE} of this host cannot be read: ${response.status}`);
+      if (!response.ok)
+        throw new Error(`could not read this host's ${TOKENS_FILE} (status ${response.status})`);
       known = { at, tokens: (await response.json()) as readonly Token[] };
     }
     return known.tokens.length === 0 ? undefined : known.tokens;

@@ -28,7 +28,7 @@ export const CIRCUIT_PATTERN = /^[A-Za-z0-9._:*-]{1,128}$/;
 export const PATTERNS_MAX = 32;
 export { LIMITED_ROLES };
 export const tokensAllowed =
-  "a JSON list of {name, role, sha256} as `troika token` writes it, with role one of submitter, prover, viewer, operator and sha256 the 64 hex digits of the token's SHA-256";
+  "a JSON list of {name, role, sha256}, as written by `troika token`, where role is submitter, prover, viewer or operator, and sha256 is the token's SHA-256 as 64 hex digits";
 
 /** A bearer token. Only its hash is stored. */
 export interface TokenEntry {

@@ -53,14 +53,14 @@ const replicaCount = z
 export const CLUSTER_ID = /^[A-Za-z0-9_-]{1,64}$/;
 const clusterId = matching(CLUSTER_ID, "1 to 64 letters, digits, dashes or underscores").default("troika");
 
-const hintsAllowed = `empty, or one hint for each replica, separated by commas, out of ${LOCATION_HINTS.join(", ")}`;
+const hintsAllowed = `empty, or a comma-separated list with one of these hints for each replica: ${LOCATION_HINTS.join(", ")}`;
 const locationHints = z
   .string({ error: hintsAllowed })
   .transform((text) => text.split(",").map((hint) => hint.trim()))
   .pipe(z.array(z.enum(LOCATION_HINTS, { error: hintsAllowed }), { error: hintsAllowed }))
   .default([]);
 
-const electionAllowed = "two whole numbers of milliseconds, the smaller first, like 300-450";
+const electionAllowed = "a range in milliseconds with the smaller number first, like 300-450";
 const electionRange = matching(/^\d{1,6}-\d{1,6}$/, electionAllowed)
   .transform((text): readonly [number, number] => {
     const [min = 0, max = 0] = text.split("-").map(Number);
@@ -124,12 +124,12 @@ const hostReplica = matching(/^coordinator-\d+$/, "the name of a replica, like c
 const deployment = matching(/^[A-Za-z0-9-]{1,64}$/, "1 to 64 letters, digits or dashes").optional();
 
 const bucketAllowed =
-  "the address of a bucket, like https://my-bucket.s3.eu-west-1.amazonaws.com or http://10.0.0.5:9000/my-bucket";
+  "a bucket URL, like https://my-bucket.s3.eu-west-1.amazonaws.com or http://10.0.0.5:9000/my-bucket";
 const bucketUrl = matching(/^https?:\/\/[^\s/?#@]+(?:\/[\w.-]+)*\/?$/, bucketAllowed)
   .transform((text) => text.replace(/\/$/, ""))
   .optional();
 
-const wordAllowed = "a text without spaces";
+const wordAllowed = "a string without spaces";
 const word = z
   .string({ error: wordAllowed })
   .trim()

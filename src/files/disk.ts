@@ -26,7 +26,7 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
     const ms = call === "put" ? PART_MS_MAX : STALL_MS;
     // `putPart` watches the time of a stream.
     const timer = new LazyTimer(
-      () => typeof body === "object" || late.abort(new Error(`the disk gave no answer within ${ms} ms`)),
+      () => typeof body === "object" || late.abort(new Error(`the disk did not respond within ${ms} ms`)),
     );
     timer.set(ms);
     const init = {

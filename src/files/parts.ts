@@ -63,7 +63,7 @@ async function copy(
   } finally {
     reader.releaseLock();
   }
-  if (left !== 0) throw new WrongLength(`the part must have ${byteCount(bytes)}`);
+  if (left !== 0) throw new WrongLength(`the part must be exactly ${byteCount(bytes)}`);
   await awaitStore(writer.close());
 }
 
@@ -120,7 +120,7 @@ export async function putPart(
   const watch = (): void => {
     const now = Date.now();
     if (now >= deadline) {
-      const message = `the part took more than ${ms / 1_000} s`;
+      const message = `uploading the part took more than ${ms / 1_000} s`;
       fail(waits.store_ms < ms / 2 ? new SlowClient(message) : new Error(message));
     } else if (waits.stalled_ms >= store.stall_ms)
       fail(new Error(`it has stalled for ${store.stall_ms / 1_000} s; its disk may be full`));
@@ -134,7 +134,7 @@ export async function putPart(
     else
       fail(
         new SlowClient(
-          `the client sent nothing for ${Math.round(paused_ms / 1_000)} s, and the store did not wait`,
+          `the client sent nothing for ${Math.round(paused_ms / 1_000)} s, so the file store closed the connection`,
         ),
       );
   });
@@ -176,7 +176,7 @@ export async function* piecesOf(
     if (length <= 0) return undefined;
     const key = partKey(file.file_id, part, file.parts[part] ?? "");
     const piece = await store.get(key, length === size ? undefined : { offset, length });
-    if (piece === undefined) throw new PartLost(`the store has no object ${key}`);
+    if (piece === undefined) throw new PartLost(`the object ${key} is missing from the file store`);
     return piece;
   };
   const first = Math.floor(range.offset / file.part_bytes);

@@ -10,7 +10,10 @@ const CHUNK_MS_MAX = 60_000;
 
 function inTime<Value>(work: Promise<Value>): Promise<Value> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no bytes came for ${CHUNK_MS_MAX} ms`)), CHUNK_MS_MAX);
+    const timer = setTimeout(
+      () => reject(new Error(`no data was received for ${CHUNK_MS_MAX} ms`)),
+      CHUNK_MS_MAX,
+    );
     work.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
@@ -30,14 +33,14 @@ async function* readOnce(store: FileStore, file: StoredFile, range: ByteRange): 
         buffer = value?.buffer.byteLength ? value.buffer : new ArrayBuffer(CHUNK_BYTES);
         if (!value?.length) break;
         position += value.length;
-        if (position > expected) throw new PartLost("an object of the store is longer than its part");
+        if (position > expected) throw new PartLost("an object in the file store is longer than expected");
         yield value;
       }
     } finally {
       if (position !== expected) void reader.cancel().catch(() => undefined);
     }
     // An answer that was cut would otherwise count as a wrong hash, which discards all parts.
-    if (position < expected) throw new EndedEarly("an object of the store is shorter than its part");
+    if (position < expected) throw new EndedEarly("an object in the file store is shorter than expected");
   }
 }
 

@@ -11,7 +11,7 @@ const ANSWER_MS = 30_000;
 /** Objects are deleted singly, because services disagree on the checksum that a request for several objects needs. */
 const DELETES_AT_ONCE = 2;
 const KEEPS_VERSIONS =
-  "the bucket keeps versions, so deleted files are only hidden: make sure that a lifecycle rule expires its noncurrent versions";
+  "the bucket has versioning enabled, so deleted files are only hidden. Make sure that a lifecycle rule expires noncurrent versions";
 
 interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
@@ -43,7 +43,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
   async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
     const { method, headers } = await new AwsV4Signer({ ...signing, ...request, url: url + path }).sign();
     const late = new AbortController();
-    const timer = new LazyTimer(() => body ?? late.abort(new Error(`no answer within ${ANSWER_MS} ms`)));
+    const timer = new LazyTimer(() => body ?? late.abort(new Error(`no response within ${ANSWER_MS} ms`)));
     timer.set(ANSWER_MS);
     const init = { method, headers, body: body ?? null, redirect: "manual", signal: late.signal } as const;
     const response = await (network ?? globalThis).fetch(url + path, init).finally(() => timer.stop());
@@ -51,7 +51,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     // Only the code of an error is passed on, because the rest can quote the access key.
     const [code = ""] = elements(await response.text(), "Code");
     if (code === "NoSuchKey" && method !== "PUT") return undefined;
-    throw new Error(`S3 answered ${method} with ${response.status} ${code.slice(0, 64)}`);
+    throw new Error(`the S3 ${method} request failed with ${response.status} ${code.slice(0, 64)}`);
   }
 
   return {
@@ -70,7 +70,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
       const query = new URLSearchParams({ "list-type": "2", prefix });
       for (;;) {
         const xml = (await (await send(`?${query}`, { method: "GET" }))?.text()) ?? "";
-        if (!xml.includes("<ListBucketResult")) throw new Error("S3_URL is not the address of a bucket");
+        if (!xml.includes("<ListBucketResult")) throw new Error("S3_URL does not point to a bucket");
         const keys = elements(xml, "Key");
         const [next] = elements(xml, "NextContinuationToken");
         if (keys.length > 0 || !next) return keys;

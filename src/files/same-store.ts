@@ -21,7 +21,7 @@ export const FINDING_MS = STORE_MS + 1_000;
 const PROBE = /^[0-9a-f-]{36}$/;
 const ERROR_LENGTH_MAX = 200;
 const REMEDY =
-  "set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY for one working bucket in the variables.json of every host, and restart the hosts that you change";
+  "set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to the same working bucket in every host's variables.json, then restart the hosts that you changed";
 
 type Settings = Pick<Configuration, "file_store">;
 
@@ -39,7 +39,7 @@ function write(bucket: FileStore, key: string): Promise<void> {
 
 async function inTime(work: Promise<StoreFinding>): Promise<StoreFinding> {
   const late = Promise.withResolvers<never>();
-  const timer = new LazyTimer(() => late.reject(new Error(`no answer within ${STORE_MS / 1_000} s`)));
+  const timer = new LazyTimer(() => late.reject(new Error(`no response within ${STORE_MS / 1_000} s`)));
   timer.set(STORE_MS);
   try {
     return await Promise.race([work, late.promise]);
@@ -83,7 +83,7 @@ function differenceOf(own: string, probe: Probe, name: string, finding?: StoreFi
     case "other":
       return probe === null
         ? `${name} has a bucket, but ${own} has none`
-        : `${name} has another bucket than ${own}`;
+        : `${name} uses a different bucket from ${own}`;
     case "fails":
       return `${name} cannot use its bucket (${finding.error})`;
     default:

@@ -6,11 +6,11 @@ import { Malformed } from "./malformed.ts";
 /** Throws `Malformed`. */
 export function readBytes(text: unknown, name: string, max: number): Uint8Array {
   if (typeof text !== "string" || !text.startsWith("0x"))
-    throw new Malformed(`${name} is not a text that begins with 0x`);
-  if (text.length > 2 + 2 * max) throw new Malformed(`${name} has more than ${max} bytes`);
+    throw new Malformed(`${name} must be a string that starts with 0x`);
+  if (text.length > 2 + 2 * max) throw new Malformed(`${name} is longer than ${max} bytes`);
   try {
     return hexToBytes(text.slice(2));
   } catch {
-    throw new Malformed(`${name} is not an even number of hexadecimal digits`);
+    throw new Malformed(`${name} must have an even number of hexadecimal digits`);
   }
 }

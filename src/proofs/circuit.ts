@@ -2,6 +2,7 @@
 // of proofs. The coordinator computes the statement itself and does not accept one from a prover.
 
 import type { z } from "zod";
+import type { Rejection } from "./malformed.ts";
 import type { Steps } from "./steps.ts";
 
 export type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json };
@@ -22,7 +23,7 @@ export interface Signal {
   readonly meaning: string;
 }
 
-export type Verdict = { readonly valid: true } | { readonly valid: false; readonly reason: string };
+export type Verdict = { readonly valid: true } | Rejection;
 
 /** All signals of the circuit by name, including private ones. Values are elements of the field. */
 export type WitnessInput = Readonly<Record<string, bigint | readonly bigint[]>>;

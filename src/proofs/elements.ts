@@ -7,7 +7,7 @@ import { FIELD_ORDER, parseDecimal } from "./field.ts";
 /** A decimal string below `bound`. `limit` describes the bound in messages. */
 export function decimalBelow(bound: bigint, limit: string) {
   const digits = (bound - 1n).toString().length;
-  const must = `must be a decimal number below ${limit} in a string, without leading zeros`;
+  const must = `must be a decimal string without leading zeros, and less than ${limit}`;
   // `abort` keeps refinements of the whole object from running with invalid numbers.
   const problem = { error: must, abort: true };
   return z
@@ -20,6 +20,6 @@ export function decimalBelow(bound: bigint, limit: string) {
 const U64_BOUND = 2n ** 64n;
 
 /** Any element of the scalar field. */
-export const fieldElement = decimalBelow(FIELD_ORDER, `the field's order ${FIELD_ORDER}`);
+export const fieldElement = decimalBelow(FIELD_ORDER, `the field order ${FIELD_ORDER}`);
 
 export const u64 = decimalBelow(U64_BOUND, "2^64");

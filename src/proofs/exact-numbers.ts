@@ -33,7 +33,7 @@ export class ExactNumber {
 
   /** @throws {SyntaxError} if JSON has no such number */
   constructor(text: string) {
-    if (!NUMBER.test(text)) throw new SyntaxError("the text is not a number of JSON");
+    if (!NUMBER.test(text)) throw new SyntaxError("the text is not a JSON number");
     this.text = text;
   }
 

@@ -11,6 +11,7 @@ import type {
 } from "./circuit.ts";
 import { taskContext } from "./context.ts";
 import { difference } from "./expected.ts";
+import { rejectionOf } from "./malformed.ts";
 import { atOnce, type Steps } from "./steps.ts";
 import { keyVerifier } from "./systems/circom/protocol.ts";
 import type { VerifyingKey } from "./systems/groth16/key.ts";
@@ -42,8 +43,8 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
     publicInputs: unknown,
     expected: readonly string[],
   ): Steps<Verdict> {
-    const reason = difference(publicInputs, expected);
-    return reason === undefined ? yield* verifyProof(proof, expected) : { valid: false, reason };
+    const error = difference(publicInputs, expected);
+    return error === undefined ? yield* verifyProof(proof, expected) : rejectionOf(error);
   }
   if (signals.length !== verifying_key.nPublic) {
     throw new Error(`${name} describes ${signals.length} signals, its key has ${verifying_key.nPublic}`);

@@ -7,15 +7,31 @@ export class Malformed extends Error {
   override readonly name = "Malformed";
 }
 
-export type Judged<Output> =
-  | ({ readonly valid: true } & Output)
-  | { readonly valid: false; readonly reason: string };
+/** The proof's public values differ from those that its task requires. Repairing the prover's machine wouldn't help. */
+export class StatementMismatch extends Malformed {}
+
+export interface Rejection {
+  readonly valid: false;
+  readonly reason: string;
+  /** Set if the cause is a {@link StatementMismatch}. */
+  readonly mismatch?: true;
+}
+
+export type Judged<Output> = ({ readonly valid: true } & Output) | Rejection;
+
+export function rejectionOf(error: Malformed): Rejection {
+  return {
+    valid: false,
+    reason: error.message,
+    ...(error instanceof StatementMismatch && { mismatch: true }),
+  };
+}
 
 export function* judged<Output extends object>(steps: Steps<Output>): Steps<Judged<Output>> {
   try {
     return { valid: true, ...(yield* steps) };
   } catch (error) {
-    if (error instanceof Malformed) return { valid: false, reason: error.message };
+    if (error instanceof Malformed) return rejectionOf(error);
     throw error;
   }
 }

@@ -54,7 +54,7 @@ export function readSignals(
   field: string,
   isPublic?: (name: string) => boolean,
 ): SignalValues {
-  if (!isRecord(input)) throw new InvalidField(field, "is not an object");
+  if (!isRecord(input)) throw new InvalidField(field, "must be an object");
   const signals = new Map<string, readonly Literal[]>();
   const invalid = (name: string, detail: string) => new InvalidField(`${field}.${name}`, detail);
   // snarkjs reads a blank string as 0, and inputs are padded with it. In a statement it is more likely a value that was forgotten.
@@ -64,7 +64,7 @@ export function readSignals(
   function read(name: string, value: unknown): void {
     // Each level makes the name longer, so this also bounds the recursion.
     if (name.length > NAME_LENGTH_MAX) {
-      throw new InvalidField(field, `has a name of more than ${NAME_LENGTH_MAX} characters`);
+      throw new InvalidField(field, `contains a name longer than ${NAME_LENGTH_MAX} characters`);
     }
     if (isRecord(value) && Object.keys(value).length > 0) {
       for (const [key, part] of Object.entries(value)) read(`${name}.${key}`, withLists(part));
@@ -142,7 +142,7 @@ export function refuseOverlap(signals: SignalValues, field: string): void {
   for (const name of signals.keys()) {
     const root = rootOf(name);
     if (root !== name && signals.has(root)) {
-      throw new InvalidField(`${field}.${name}`, `is given twice: ${root} contains it`);
+      throw new InvalidField(`${field}.${name}`, `is given twice, because ${root} already contains it`);
     }
   }
 }
@@ -174,7 +174,7 @@ export function declaredValues(
     if (size === undefined && names.has(root)) {
       throw new InvalidField(
         `${field}.${root}`,
-        "is registered without fields: give a number or a flat list",
+        "must be a number or a flat list, because it was registered without named fields",
       );
     }
     if (size !== undefined && size !== length) throw wrongLength(`${field}.${name}`, size, length);
@@ -183,10 +183,7 @@ export function declaredValues(
 }
 
 export function wrongLength(field: string, expected: number, found: number): InvalidField {
-  return new InvalidField(
-    field,
-    `does not have ${expected} number${expected === 1 ? "" : "s"}, but ${found}`,
-  );
+  return new InvalidField(field, `needs ${expected} value${expected === 1 ? "" : "s"}, but has ${found}`);
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -219,9 +216,9 @@ function isLiteral(value: unknown): value is Literal {
 }
 
 function flawOf(value: unknown): string {
-  if (Number.isInteger(value)) return "is above 2^53, where JSON rounds numbers: put it in a string";
+  if (Number.isInteger(value)) return "is 2^53 or larger, so pass it as a decimal string";
   if (typeof value === "string" && value.length > LITERAL_LENGTH_MAX) {
-    return `has more than ${LITERAL_LENGTH_MAX} characters`;
+    return `is longer than ${LITERAL_LENGTH_MAX} characters`;
   }
-  return "is not a whole number: write it in decimal, or in hexadecimal with 0x";
+  return "is not an integer: write it in decimal, or in hexadecimal with 0x";
 }

@@ -46,7 +46,7 @@ export class RemoteReplica implements ReplicaStub {
   constructor({ network, hosts }: HostAccess, name: ReplicaName, address: string, own = hosts?.own ?? name) {
     const key = hosts?.keyOf(own, name);
     if (network === undefined || key === undefined)
-      throw new Error(`no key for the host of ${name} is configured`);
+      throw new Error(`no key is configured for the host of ${name}`);
     this.#network = network;
     this.#address = address;
     this.#name = name;
@@ -72,7 +72,7 @@ export class RemoteReplica implements ReplicaStub {
       return response.text();
     }
     await response.body?.cancel();
-    throw new Error(`it answers ${response.status}`);
+    throw new Error(`it returned HTTP ${response.status}`);
   }
 
   async fetch(

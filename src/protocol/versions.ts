@@ -47,12 +47,12 @@ export type Versioned = keyof typeof VERSIONS;
 const REMEDIES = {
   sent: {
     older: "upgrade the replica that sent it",
-    newer: "upgrade this replica, which runs older code",
+    newer: "upgrade this replica, which runs an older release",
   },
   stored: {
     older:
-      "run the code that wrote it, export the group there, and import the export into a new group that runs this code",
-    newer: "upgrade this replica, which runs older code; nothing was changed",
+      "export the data with the release that wrote it, and import it into a new cluster that runs this release",
+    newer: "upgrade this replica, which runs an older release; nothing was changed",
   },
 };
 
@@ -65,7 +65,7 @@ export class UnknownVersion extends Unreadable {
     const { older, newer } = kind === "messages" ? REMEDIES.sent : REMEDIES.stored;
     const range = oldest === newest ? `version ${newest}` : `versions ${oldest} to ${newest}`;
     const remedy = typeof version === "number" && version > newest ? newer : older;
-    super(`${what} has version ${JSON.stringify(version)}, and this code reads ${range}: ${remedy}`);
+    super(`${what} has version ${JSON.stringify(version)}, but this release reads ${range}: ${remedy}`);
     this.name = "UnknownVersion";
   }
 }

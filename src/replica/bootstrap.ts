@@ -52,11 +52,12 @@ export function bootstrapStep(
   const ours = foundings.filter((founding) => founding.cluster_id === self.cluster_id);
   const founding = ours[0];
   if (ours.some((other) => other.founding_id !== founding?.founding_id)) {
-    return { type: "wait", for: [], reason: "the others hold foundings that contradict each other" };
+    return { type: "wait", for: [], reason: "the other replicas were bootstrapped as different clusters" };
   }
   if (founding) {
     const member = founding.members.find((candidate) => candidate.name === self.name);
-    if (!member) return { type: "wait", for: [], reason: "the group was founded without this replica" };
+    if (!member)
+      return { type: "wait", for: [], reason: "the cluster was bootstrapped without this replica" };
     if (member.incarnation === self.incarnation) return { type: "adopt", founding };
     return { type: "lost", founding_id: founding.founding_id, known_as: member.incarnation };
   }
@@ -65,10 +66,14 @@ export function bootstrapStep(
   );
   const founder = names[0];
   if (self.name !== founder) {
-    return { type: "wait", for: [founder ?? ""], reason: `waiting for ${founder} to found the group` };
+    return { type: "wait", for: [founder ?? ""], reason: `waiting for ${founder} to bootstrap the cluster` };
   }
   if (missing.length > 0) {
-    return { type: "wait", for: missing, reason: `the founding waits for ${missing.join(", ")}` };
+    return {
+      type: "wait",
+      for: missing,
+      reason: `waiting for ${missing.join(", ")} before bootstrapping the cluster`,
+    };
   }
   const members = names.map((name) => ({
     name,

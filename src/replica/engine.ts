@@ -267,7 +267,7 @@ export class Engine {
       return;
     }
     if (status.leader !== undefined && status.leader !== this.id)
-      notifier.closeAll(`${nameOf(status.leader)} leads`);
+      notifier.closeAll(`${nameOf(status.leader)} is the leader`);
     members.update(this.#clock.read());
     this.#armTimer();
   }
@@ -413,7 +413,7 @@ export class Engine {
     this.#closed = true;
     this.invocationTimer.stop();
     this.peers.close();
-    this.#stopLeading(answer, "the replica that led was stopped before the entry was committed");
+    this.#stopLeading(answer, "the leader was stopped before the write was committed");
     this.readIndex.close(answer);
     this.quiescence.close();
     this.linkCheck.close();
@@ -427,7 +427,7 @@ export class Engine {
     const text = describeError(error);
     this.#options.log(`replica: stopping this instance: ${text}`);
     try {
-      this.close({ type: "outcome-unknown", detail: "the replica failed and starts anew" });
+      this.close({ type: "outcome-unknown", detail: "the replica failed and is restarting" });
     } finally {
       // The instance ends even if closing fails, because it would otherwise stay alive and take part in nothing.
       this.#options.failed(text);
@@ -496,8 +496,8 @@ export class Engine {
         if (observation.type === "raft.leader_lost") this.taskWaits.wakeAll();
       },
       onLost: (term) => {
-        notifier.closeAll("this replica leads no longer");
-        const detail = `leadership of term ${term} was lost before the entry was committed`;
+        notifier.closeAll("this replica is no longer the leader");
+        const detail = `the leader of term ${term} lost its leadership before the write was committed`;
         this.#stopLeading(this.leadership.notLeader(), detail);
       },
     });
@@ -580,7 +580,7 @@ export class Engine {
         this.quiescence.noLeader();
         this.eventStreams.endMovableStreams();
         // The last leader of an idle group has sockets although a new instance of it has never led.
-        this.#options.notifier.closeAll("this replica is cut off");
+        this.#options.notifier.closeAll("this replica cannot reach the others");
       },
     });
   }

@@ -168,7 +168,7 @@ export function answerPeer(
 ): string | object | Promise<string | object> {
   if (isForAnyReplica(path)) return answerAnyReplica(path, JSON.parse(text), context);
   if (isForMembers(path)) return answerMember(path, JSON.parse(text), context);
-  throw new Error(`a replica has no call ${path} for its peers`);
+  throw new Error(`unknown peer call ${path}`);
 }
 
 function answerAnyReplica<Path extends AnyReplicaPath>(
@@ -199,12 +199,12 @@ function answerMember<Path extends MemberPath>(
   const { founding, id, incarnation } = identity;
   if (!engine || !founding) return { v, type: "blank", incarnation };
   const { from, to, founding_id } = request;
-  checkVersion("messages", `message of ${from}`, request);
+  checkVersion("messages", `the message from ${from}`, request);
   // This comes first, because a host that was off for long may know only this replica's predecessor.
   if (founding_id === founding.founding_id && engine.stateMachine.members.get(from)?.role === "removed")
     return { v, type: "removed" };
   if (founding_id !== founding.founding_id || to !== id) {
-    const detail = `it is ${id} of founding ${founding.founding_id}; the message was for ${to} of ${founding_id}`;
+    const detail = `this is ${id} of cluster ${founding.founding_id}, but the message was for ${to} of ${founding_id}`;
     context.misaddressed(request, detail);
     const { yieldTo } = context;
     if (yieldTo === undefined || !isSecondCluster(request, context)) return { v, type: "mismatch", detail };
@@ -214,7 +214,7 @@ function answerMember<Path extends MemberPath>(
     return { v, type: "mismatch", detail, alone: true };
   }
   if (context.sender !== undefined && !speaksFor(context.sender, request)) {
-    const detail = `the host of ${context.sender} may not send messages of another replica`;
+    const detail = `the host of ${context.sender} may not send messages on behalf of another replica`;
     context.misaddressed(request, detail);
     return { v, type: "mismatch", detail };
   }

@@ -228,7 +228,7 @@ function isHandled(path: string): path is HandledPath {
 }
 
 export function answerCall(path: string, text: string, context: CallContext): Promise<object> {
-  if (!isHandled(path)) throw new Error(`a replica has no call ${path}`);
+  if (!isHandled(path)) throw new Error(`unknown replica call ${path}`);
   return handle(path, JSON.parse(text), context);
 }
 
@@ -263,7 +263,7 @@ async function refusalOf(
       return {
         type: "unavailable",
         code: "no-leader",
-        detail: `this replica has applied ${engine.appliedIndex} of the ${grant.index} entries that the read must see`,
+        detail: `this replica is still catching up, and has applied ${engine.appliedIndex} of the ${grant.index} log entries that the read needs`,
         retry_after_ms: 1000,
       };
     }
@@ -301,7 +301,7 @@ export async function observe(
     return engine ? answerOf(engine, await reportOf(view, engine)) : (declined ?? { type: "stopped" });
   }
   if (!Object.hasOwn(OBSERVERS, what)) {
-    const detail = `this replica runs older code and cannot tell its ${what}`;
+    const detail = `this replica runs an older release, which cannot report its ${what}`;
     return { type: "unavailable", code: "version-unknown", detail, retry_after_ms: 1_000 };
   }
   return {

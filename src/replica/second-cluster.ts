@@ -39,7 +39,7 @@ export class SecondCluster {
     this.#configuration = configuration;
     this.#founding = founding;
     const detail =
-      `this host started without its storage and founded a second cluster, which has stopped because ${leader} leads the first one. ` +
+      `this host started without its storage and bootstrapped a second cluster, which has stopped because ${leader} leads the original one. ` +
       "Save its tasks with `troika export --stale`, and replace the host: see docs/disaster.md#a-second-cluster";
     this.declined = { type: "unavailable", code: "storage-lost", detail, retry_after_ms: 1_000 };
   }

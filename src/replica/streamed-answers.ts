@@ -160,13 +160,13 @@ export function streamExport(engine: ExportSource, cluster_id: string, export_id
     overflow.clear();
   };
   const read = () => {
-    if (isClosed) throw new Error(`export ${export_id} was not read for too long`);
+    if (isClosed) throw new Error(`export ${export_id} timed out, because the client stopped reading it`);
     if (engine.closed || engine.stateMachine !== stateMachine)
-      throw new Error(`export ${export_id} cannot go on: the state was built anew from its tables`);
+      throw new Error(`export ${export_id} was interrupted, because the replica reloaded its state`);
     const piece = exported.next(PIECE_CHARACTERS);
     if (piece === undefined)
       throw new Error(
-        `export ${export_id} is read too slowly: the state has changed too much since it began`,
+        `export ${export_id} was read too slowly: the state has changed too much since it began`,
       );
     return piece;
   };

@@ -29,14 +29,14 @@ export function backupWarnings(reported: readonly Reported[]): readonly string[]
   );
   const warnings = jobs
     .filter(({ ms }) => isOverdue(ms))
-    .map(({ node_id, ms }) => overdue(ms, `read \`journalctl -u troika-backup\` on the host of ${node_id}`));
+    .map(({ node_id, ms }) => overdue(ms, `check \`journalctl -u troika-backup\` on the host of ${node_id}`));
   const [last] = reports.flatMap(({ backup }) => backup ?? []).sort((a, b) => b.time - a.time);
   if (last === undefined && jobs.length === 0 && reports.some(({ backup }) => backup === null))
-    return ["the cluster knows of no backup: see docs/backup.md"];
+    return ["no backup has been recorded for this cluster: see docs/backup.md"];
   if (last === undefined) return warnings;
   if (warnings.length === 0 && isOverdue(last.time)) warnings.push(overdue(last.time, HELP));
   const lacking = last.lacking_files;
   if (lacking > 0)
-    warnings.push(`the last backup lacks ${lacking} ${lacking === 1 ? "file" : "files"}: ${HELP}`);
+    warnings.push(`the last backup is missing ${lacking} ${lacking === 1 ? "file" : "files"}: ${HELP}`);
   return warnings;
 }

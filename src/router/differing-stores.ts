@@ -52,10 +52,10 @@ async function compare({ configuration, cluster }: Context, own: string, others:
     return finding;
   });
   const error = outages.join(", and ") || undefined;
-  const unknown = silent.length === 0 ? undefined : `${silent.join(" and ")} did not confirm it in time`;
+  const unknown = silent.length === 0 ? undefined : `${silent.join(" and ")} did not confirm that in time`;
   const difference = withRemedy(differences) ?? (error === undefined ? unknown : undefined);
   const refusals = [
-    ...(difference === undefined ? [] : [`their files need one store, and ${difference}`]),
+    ...(difference === undefined ? [] : [`all hosts must share one file store, but ${difference}`]),
     ...(error === undefined ? [] : [filesUnavailable(error)]),
   ];
   return { refusals, error, is_split: differences.length > 0 };

@@ -10,7 +10,7 @@ import type { RequestContext } from "./route.ts";
 /** The overview must answer in time also if the disk hangs. */
 const ROOM_MS = 1_000;
 const NOT_ALONE =
-  "a host's disk is a file store only while the cluster has no other member: set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY on every host (docs/one-server.md#grow-to-three-hosts)";
+  "a cluster with several hosts can't store files on one host's disk: set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY on every host (docs/one-server.md#grow-to-three-hosts)";
 
 /** Says that the store has no room for one more part, which the replicas do not know. */
 export async function storeRefusals({
@@ -21,7 +21,7 @@ export async function storeRefusals({
   const room = fileStoreOf(configuration)?.requireRoom?.(configuration.file_part_kib * 1_024);
   const error: unknown =
     room && (await Promise.race([room.catch((error: unknown) => error), sleep(ROOM_MS)]));
-  return error instanceof StoreFull ? [`their files cannot be uploaded, as ${error.message}`] : [];
+  return error instanceof StoreFull ? [`their files cannot be uploaded: ${error.message}`] : [];
 }
 
 export function withRefusals<View extends { readonly refusals?: readonly string[] | undefined }>(

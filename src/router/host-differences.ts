@@ -40,12 +40,12 @@ export function settingWarnings(reported: readonly Reported[]): readonly string[
   const differing = [...names].flatMap((name) => {
     const groups = disagreement(reported, ({ settings }) => settings?.[name]);
     const values = groups?.map(([value, hosts]) => `${value} on ${hosts}`).join(", ");
-    return values ? `${name} differs between the hosts (${values}): give all of them the same value` : [];
+    return values ? `${name} differs between the hosts (${values}): set the same value on all of them` : [];
   });
   const restarts = reported.flatMap(({ node_id, seen }) => {
     const { changed = [], is_wrong = false } = (seen.ok && seen.value.pending) || {};
     if (is_wrong)
-      return `the variables.json of ${node_id} is wrong, so that host would not start again: its log says why`;
+      return `the variables.json of ${node_id} is invalid, so that host would fail to restart: check its log for the error`;
     if (changed.length === 0) return [];
     return `the host of ${node_id} needs a restart, because its variables.json has changed: ${changed.join(", ")}`;
   });

@@ -31,7 +31,7 @@ const confirmations = new Map<ReplicaName, Confirmation>();
 
 async function observe<Result>(stub: ReplicaStub, what: string): Promise<Answer<Result> | Declined> {
   const text = await stub.ask("/observe", JSON.stringify({ what }));
-  if (text === undefined) throw new Error("/observe has no answer");
+  if (text === undefined) throw new Error("/observe returned no response");
   return JSON.parse(text);
 }
 
@@ -54,7 +54,7 @@ export class HostMembership {
     const { code, detail } =
       answer?.type === "unavailable"
         ? answer
-        : ({ code: "replica-unreachable", detail: "its replica does not respond" } as const);
+        : ({ code: "replica-unreachable", detail: "its replica is not responding" } as const);
     return problem(code, `this host is not a member of the cluster, so use another address (${detail})`, {
       retry_after_ms: 1_000,
       extra: { ready: false },

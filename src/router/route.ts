@@ -52,8 +52,8 @@ export const responseHeaders = {
   "X-Cache": "`HIT` if a task with the same content already existed.",
   "Idempotency-Replayed":
     "`true` if this is the stored response to an earlier request with the same `Idempotency-Key`.",
-  "X-Raft-Applied-Index": "Index of the last log entry that the answering replica had applied.",
-  "Content-Range": "The first and the last byte of the answer, and the size of the file.",
+  "X-Raft-Applied-Index": "Index of the last log entry that the responding replica had applied.",
+  "Content-Range": "The first and last byte of the response, and the size of the file.",
   ETag: "Version of the content, for `If-None-Match`.",
 } as const;
 

@@ -11,6 +11,7 @@ import type { ReplicaName } from "../protocol/rpc.ts";
 import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
 import type { Transport } from "./cluster-client/transport.ts";
+import { creatingRoute, similarPath, withSimilarCircuit } from "./common-mistakes.ts";
 import type { HostMembership } from "./host-membership.ts";
 import { countRequest, reportSoon } from "./http-metrics.ts";
 import { authenticate, seemsAuthenticated, WITHOUT_TOKEN } from "./middleware/authentication.ts";
@@ -56,11 +57,21 @@ function matching(method: string, path: string): Match | undefined {
 /** 405 if the path has routes for other methods, and 404 otherwise. */
 function noRoute(given: string, pathname: string, path: string): Problem {
   const methods = new Set(table.flatMap(({ method, pattern }) => (pattern.test(path) ? [method] : [])));
-  if (methods.size === 0)
-    return problem("not-found", `there is no route ${pathname}; GET /openapi.json lists all routes`);
+  if (methods.size === 0) {
+    const meant = similarPath(path, ordered);
+    const suggestion =
+      meant === undefined ? "" : `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
+    return problem("not-found", `there is no route ${pathname}${suggestion}`, {
+      http_hint: "GET /openapi.json lists all routes",
+    });
+  }
   if (methods.has("GET")) methods.add("HEAD");
   const allow = [...methods].join(", ");
-  return problem("method-not-allowed", `${pathname} accepts ${allow}, not ${given}`, { headers: { allow } });
+  const meant = given === "POST" || given === "PUT" ? creatingRoute(path, ordered) : undefined;
+  const suggestion = meant === undefined ? "" : `; did you mean ${meant}?`;
+  return problem("method-not-allowed", `${pathname} accepts ${allow}, not ${given}${suggestion}`, {
+    headers: { allow },
+  });
 }
 
 function splitReplica(pathname: string): { readonly replica?: ReplicaName; readonly path: string } {
@@ -208,6 +219,8 @@ async function dispatch(
   let result: HandlerResult;
   try {
     result = await route.handle(context);
+    if ("code" in result && result.code === "circuit-unknown")
+      result = await withSimilarCircuit(result, context);
   } catch (error) {
     result = unexpected(error, request_id);
   }
@@ -225,7 +238,7 @@ function unexpected(error: unknown, request_id: string): Problem {
   log({ level: "error", replica: "router", request_id, message: "unexpected error", error: text });
   return problem(
     "internal",
-    "an unexpected error occurred; search the logs for the request id to find its cause",
+    "an unexpected error occurred; search the cluster's logs for the request ID to find the cause",
   );
 }
 

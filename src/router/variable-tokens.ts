@@ -58,7 +58,7 @@ export async function collectVariableTokens({
   // A cluster without the variable ignores its table, so a token that it stored would protect nothing.
   if (own === undefined) {
     const detail =
-      "this cluster runs without tokens, and serves only its own machine; the first operator's token must be in TROIKA_TOKENS";
+      "this cluster runs without tokens, and serves only its own machine; to enable tokens, put the first operator token in TROIKA_TOKENS";
     return { ok: false, problem: problem("tokens-off", detail) };
   }
   if (configuration.hosts === undefined) {
@@ -87,7 +87,7 @@ export async function collectVariableTokens({
     if (seen.ok) return [];
     const { code, detail } = seen.problem;
     if (code === "replica-unreachable" && !namesMismatch(detail))
-      return { host, reason: "it does not respond" };
+      return { host, reason: "it is not responding" };
     return { host, reason: code === "version-unknown" ? OLDER_RELEASE : detail };
   });
   const unchecked = [

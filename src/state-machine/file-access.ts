@@ -18,7 +18,7 @@ import type { ShownFile, TaskView } from "./views.ts";
 
 /** @param name the name that the request gives the file */
 export function fileNotFound(file_id: string, name?: string): Refused {
-  const detail = `${name === undefined ? "" : `file ${name}: `}there is no file ${file_id} that this token may use: it may be incomplete, or deleted because nothing referred to it`;
+  const detail = `${name === undefined ? "" : `file ${name}: `}there is no file ${file_id} that this token may use. Its upload may be incomplete, or it may have been deleted because nothing used it`;
   return refused("file-not-found", detail);
 }
 

@@ -157,7 +157,7 @@ export function refused(code: RefusalCode, detail: string): Refused {
 }
 
 export function workerUnknown(worker_id: string): Refused {
-  return refused("worker-unknown", `worker ${worker_id} is not registered: register it (again)`);
+  return refused("worker-unknown", `worker ${worker_id} is not registered`);
 }
 
 export function tokenEnded(): Refused {
@@ -166,12 +166,15 @@ export function tokenEnded(): Refused {
 
 /** The message does not name the owner. @param instead an alternative for the caller */
 export function notOwner(what: string, instead = ""): Refused {
-  return refused("not-owner", `${what} belongs to another token: ${instead}use that token or an operator's`);
+  return refused(
+    "not-owner",
+    `${what} belongs to another token: ${instead}use that token or an operator token`,
+  );
 }
 
 export function bootSuperseded(worker_id: string): Refused {
   return refused(
     "boot-superseded",
-    `worker ${worker_id} was registered again by a newer process with another boot_id`,
+    `a newer process has registered as worker ${worker_id}; give each process its own worker ID`,
   );
 }

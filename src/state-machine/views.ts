@@ -307,6 +307,8 @@ export interface Wait {
   readonly note?: string;
   /** A worker that says why it cannot prove the circuit. */
   readonly unable?: string;
+  /** The cluster has no live workers at all. */
+  readonly no_workers?: true;
 }
 
 interface Progress {

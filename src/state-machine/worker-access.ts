@@ -13,6 +13,6 @@ export function workerRefusal(worker: WorkerRecord | undefined, by: Caller | und
   // With this code a worker registers again, and keeps its leases.
   return refused(
     "worker-unknown",
-    `worker ${worker_id} has circuits that this token excludes: register again`,
+    `worker ${worker_id} is registered for circuits that this token doesn't allow: register it again`,
   );
 }

@@ -146,9 +146,10 @@ describe("inputs", () => {
 
 test("a random number is offered where the schema asks for one", () => {
   const pattern = "^(?:0|[1-9][0-9]{0,76})$";
-  const description = "Must be random, because it could be guessed otherwise.";
-  expect(fieldOf({ type: "string", pattern, description })).toMatchObject({ isRandom: true });
-  expect(fieldOf({ type: "string", pattern: "^[0-9]{4}$", description })).toMatchObject({ isRandom: false });
+  expect(fieldOf({ type: "string", pattern, "x-random": true })).toMatchObject({ isRandom: true });
+  expect(fieldOf({ type: "string", pattern: "^[0-9]{4}$", "x-random": true })).toMatchObject({
+    isRandom: false,
+  });
   expect(fieldOf({ type: "string", pattern })).toMatchObject({ isRandom: false });
 });
 

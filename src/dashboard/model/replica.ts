@@ -1,6 +1,5 @@
 /** One replica in the words of the page. */
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
-import { reworded } from "../../api/wording.ts";
 import { duration } from "./format.ts";
 import { leaderOf } from "./verdict.ts";
 
@@ -45,7 +44,7 @@ export function faultSentence(replica: ReplicaOverview): string | undefined {
 export function problemOf(replica: ReplicaOverview): string | undefined {
   return replica.problem === "replica-stopped"
     ? "It rejects all requests until it is started."
-    : (faultSentence(replica) ?? (replica.detail && reworded(replica.detail)));
+    : (faultSentence(replica) ?? replica.detail);
 }
 
 /** Where the parts of a replica's log lie, as fractions of the log of the whole cluster. */

@@ -126,14 +126,14 @@ function shapeOf(schema: JsonObject, secret: boolean): Field {
   }
 }
 
-function stringField({ format, pattern, minLength = 0, description }: JsonObject): Field {
+function stringField({ format, pattern, minLength = 0, "x-random": random }: JsonObject): Field {
   if (format === "date-time") return { kind: "time" };
   const fits = (example: string): boolean => pattern === undefined || new RegExp(`${pattern}`).test(example);
   return {
     kind: "text",
     pattern: text(pattern),
     allowsEmpty: minLength === 0 && format === undefined && fits(""),
-    isRandom: /must be random/i.test(`${description}`) && fits(`${2n ** 247n}`),
+    isRandom: random === true && fits(`${2n ** 247n}`),
   };
 }
 

@@ -1,7 +1,6 @@
 /** The headline of the page: how the cluster is, and what that means. The first condition that applies counts. */
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { otherRefusals } from "../../api/refusals.ts";
-import { reworded } from "../../api/wording.ts";
 import type { ClientError } from "../../client/index.ts";
 import { clock, count, moment, plural, roughDuration } from "./format.ts";
 import { type Holdup, holdupsOf } from "./holdups.ts";
@@ -297,8 +296,8 @@ export function verdictOf(
   const { degraded } = seen.overview;
   const overview = {
     ...seen.overview,
-    degraded: degraded && reworded(degraded),
-    refusals: otherRefusals(seen.overview).map(reworded),
+    degraded,
+    refusals: otherRefusals(seen.overview),
   };
   return (
     unfit(overview) ??

@@ -1,6 +1,5 @@
 /** The replicas: who leads, what each one has stored, and what happens when one fails. */
 import type { Overview } from "../../api/overview.ts";
-import { reworded } from "../../api/wording.ts";
 import { act } from "../live/actions.ts";
 import { overview } from "../live/overview.ts";
 import { mayAct, session } from "../live/permission.ts";
@@ -111,7 +110,7 @@ export function ClusterView() {
         <LastBackup at={seen.last_backup_at} />
         {warnings.map((warning) => (
           <p key={warning} class="warning">
-            {reworded(warning)}
+            {warning}
           </p>
         ))}
       </header>

@@ -14,7 +14,7 @@ import verifying_key from "./verifying-key.json" with { type: "json" };
 /** Version of the signed message, the first input of its hash. */
 const CREDENTIAL = 1n;
 
-const pointMust = "must be a list of two coordinates, decimal numbers in strings";
+const pointMust = "must be a list of two coordinates, as decimal strings";
 const point = z.array(fieldElement, { error: pointMust }).length(2, { error: pointMust });
 
 const input = z
@@ -43,7 +43,7 @@ const input = z
   })
   .refine(({ value, threshold }) => BigInt(value) >= BigInt(threshold), {
     path: ["value"],
-    error: "must not be below threshold",
+    error: "must be at least threshold",
   })
   .meta({ examples: [example] });
 
@@ -101,11 +101,17 @@ export const credential = groth16Circuit<Input>({
     const { issuer, r8, s, ...signed } = numbers(given);
     const key = pointOf(issuer);
     if (key === undefined) {
-      return { field: "issuer", detail: "is not a public key: no point of Baby Jubjub's subgroup" };
+      return {
+        field: "issuer",
+        detail: "is not a valid public key, because it isn't a point in Baby Jubjub's subgroup",
+      };
     }
     yield;
     if (verifies({ r8, s }, key, credentialMessage(signed))) return undefined;
-    return { field: "signature", detail: "is not the issuer's over this secret, attribute and value" };
+    return {
+      field: "signature",
+      detail: "is not the issuer's signature of this secret, attribute and value",
+    };
   },
 
   statement: ({ input: given, context }) =>

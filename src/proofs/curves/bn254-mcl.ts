@@ -58,7 +58,7 @@ export function bn254OnMcl(module: object): Curve {
   const mcl = new wasm.Instance(module, { env: { memory } }).exports;
   mcl.__wasm_call_ctors();
   if (mcl.mclBn_init(BN_SNARK1, UNIT_SIZES) !== 0)
-    throw new Error("this build of mcl has other sizes than expected");
+    throw new Error("this build of mcl has unexpected type sizes");
   // These settings make `isValid` check only the equation of the curve.
   mcl.mclBn_verifyOrderG1(0);
   mcl.mclBn_verifyOrderG2(0);
@@ -68,7 +68,7 @@ export function bn254OnMcl(module: object): Curve {
 
   function reserve(bytes: number): number {
     if (used + bytes > SCRATCH_BYTES)
-      throw new Error(`an operation of mcl needs more than ${SCRATCH_BYTES} bytes`);
+      throw new Error(`an mcl operation needs more than ${SCRATCH_BYTES} bytes`);
     used += bytes;
     return scratch + used - bytes;
   }
@@ -103,7 +103,7 @@ export function bn254OnMcl(module: object): Curve {
         number >> 128n,
         number >> 192n,
       ]);
-      if (set(reserve(bytes), digits, FR_BYTES) !== 0) throw new Error(`mcl refuses an element of ${field}`);
+      if (set(reserve(bytes), digits, FR_BYTES) !== 0) throw new Error(`mcl rejected an element of ${field}`);
     }
     return first;
   }

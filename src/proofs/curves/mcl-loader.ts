@@ -7,6 +7,6 @@ export function moduleIn(loader: string): string {
   const [, base64] = /wasmBase64 = '([^']+)'/.exec(loader) ?? [];
   if (base64 !== undefined) return base64;
   throw new Error(
-    `${MCL_LOADER} has no WebAssembly: install the version of mcl-wasm that package.json names`,
+    `${MCL_LOADER} contains no WebAssembly: install the version of mcl-wasm listed in package.json`,
   );
 }

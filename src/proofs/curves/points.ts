@@ -7,7 +7,7 @@ import { Malformed } from "../malformed.ts";
 import type { Curve, Fp2, G1, G2 } from "./curve.ts";
 
 export function outsideSubgroup(name: string): Malformed {
-  return new Malformed(`${name} is on the curve, but not in its subgroup of prime order`);
+  return new Malformed(`${name} is on the curve, but not in its prime-order subgroup`);
 }
 
 /** `["x", "y", "1"]` */
@@ -51,7 +51,7 @@ export function parseOnTwist(curve: Curve, value: unknown, name: string): G2 {
 
 export function parseElement(field: Curve["Fr"], value: unknown, name: string): bigint {
   const number = parseDecimal(value, field.ORDER);
-  if (number === undefined) throw new Malformed(`${name} is not a canonical decimal below the field's order`);
+  if (number === undefined) throw new Malformed(`${name} is not a canonical decimal below the field order`);
   return number;
 }
 
@@ -72,6 +72,6 @@ function coordinates({ Fp }: Curve, value: unknown, name: string): Fp2 {
 
 function list(value: unknown, length: number, name: string): readonly unknown[] {
   if (!Array.isArray(value) || value.length !== length)
-    throw new Malformed(`${name} is not a list of ${length}`);
+    throw new Malformed(`${name} is not a list of ${length} items`);
   return value;
 }

@@ -7,19 +7,19 @@ const LEAVES_MAX = 1000;
 const LEAF_PATTERN = /^(?:0[xX])?[0-9a-fA-F]{1,64}$/;
 
 const leaf = z
-  .string({ error: (issue) => `${named(issue.path)} must be a string of hex digits` })
-  .regex(LEAF_PATTERN, { error: (issue) => `${named(issue.path)} ${leafProblem(String(issue.input))}` })
+  .string({ error: "must be a string of hex digits" })
+  .regex(LEAF_PATTERN, { error: (issue) => leafProblem(String(issue.input)) })
   .transform(canonicalLeaf);
 
 // The number of leaves is checked first, because a list of a million invalid leaves would give a million issues.
 const leaves = z
   .array(z.unknown(), {
-    error: (issue) => `${named(issue.path)} must be a list of 1 to ${LEAVES_MAX} hex strings`,
+    error: `must be a list of 1 to ${LEAVES_MAX} hex strings`,
   })
-  .min(1, { error: (issue) => `${named(issue.path)} must have at least one leaf` })
+  .min(1, { error: "must have at least one leaf" })
   .max(LEAVES_MAX, {
     error: (issue) =>
-      `${named(issue.path)} has ${(issue.input as unknown[]).length} leaves, at most ${LEAVES_MAX} are allowed`,
+      `has ${(issue.input as unknown[]).length} leaves, but at most ${LEAVES_MAX} are allowed`,
   })
   .meta({
     description: "The leaves of the tree, in their order: up to 32 bytes each, as hex digits.",
@@ -28,9 +28,9 @@ const leaves = z
   .pipe(z.array(leaf));
 
 const leafIndex = z
-  .number({ error: (issue) => `${named(issue.path)} must be a whole number, 0 for the first leaf` })
-  .int({ error: (issue) => `${named(issue.path)} must be a whole number, 0 for the first leaf` })
-  .min(0, { error: (issue) => `${named(issue.path)} must not be negative` })
+  .number({ error: "must be an integer (0 for the first leaf)" })
+  .int({ error: "must be an integer (0 for the first leaf)" })
+  .min(0, { error: "must not be negative" })
   .describe("Which leaf the proof is about: 0 for the first one.");
 
 export const merkleInput = z
@@ -41,7 +41,7 @@ export const merkleInput = z
     context.addIssue({
       code: "custom",
       path: ["leaf_index"],
-      message: `leaf_index ${input.leaf_index} is out of range: with ${input.leaves.length} leaves it can be 0 to ${last}`,
+      message: `is out of range: it must be from 0 to ${last}, the index of the last leaf`,
     });
   })
   .meta({ examples: [{ leaves: ["0x1234", "0xfedc"], leaf_index: 0 }] });
@@ -52,24 +52,14 @@ function canonicalLeaf(leaf: string): string {
   return `0x${digits.length % 2 === 1 ? "0" : ""}${digits}`;
 }
 
+/** Leaves are private, so the message doesn't quote the leaf. */
 function leafProblem(leaf: string): string {
   const digits = leaf.replace(/^0[xX]/, "");
   if (/\.\.\.|…/.test(digits)) {
-    return `is ${shown(leaf)}: the dots stand for digits that were left out, fill them in`;
+    return "is abbreviated: the dots stand for digits that were left out, so send the full value";
   }
-  if (digits === "") return "is empty: a leaf has 1 to 64 hex digits";
+  if (digits === "") return "is empty, but a leaf needs 1 to 64 hex digits";
   const wrong = /[^0-9a-fA-F]/u.exec(digits)?.[0];
-  if (wrong !== undefined) return `is ${shown(leaf)}: ${JSON.stringify(wrong)} is not a hex digit`;
-  return `has ${digits.length} hex digits, a leaf has at most 64 (32 bytes)`;
-}
-
-function shown(leaf: string): string {
-  return JSON.stringify(leaf.length > 80 ? `${leaf.slice(0, 80)}…` : leaf);
-}
-
-/** `leaves[3]`; the path within a larger document if the input is part of one. */
-function named(path: readonly PropertyKey[] | undefined): string {
-  return (path ?? [])
-    .map((step, i) => (typeof step === "number" ? `[${step}]` : `${i === 0 ? "" : "."}${String(step)}`))
-    .join("");
+  if (wrong !== undefined) return `contains ${JSON.stringify(wrong)}, which is not a hex digit`;
+  return `has ${digits.length} hex digits, but the limit is 64 (32 bytes)`;
 }

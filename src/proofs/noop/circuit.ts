@@ -6,6 +6,7 @@ import type { Circuit } from "../circuit.ts";
 import { taskContext } from "../context.ts";
 import { difference } from "../expected.ts";
 import { contextSignal } from "../groth16-circuit.ts";
+import { rejectionOf } from "../malformed.ts";
 import { inOneStep } from "../steps.ts";
 import { utf8Length } from "../utf8.ts";
 import { verifyingKeyHash } from "../verifying-key.ts";
@@ -17,9 +18,9 @@ const VK_HASH = verifyingKeyHash(null);
 const input = z
   .object({
     data: z
-      .string({ error: "must be a text" })
+      .string({ error: "must be a string" })
       .refine((text) => utf8Length(text) <= DATA_BYTES_MAX, {
-        error: `must have at most ${DATA_BYTES_MAX} bytes`,
+        error: `must be at most ${DATA_BYTES_MAX} bytes`,
       })
       .describe("Any text that makes the content of the task unique."),
   })
@@ -40,9 +41,9 @@ export const noop: Circuit = {
   witness: () => ({}),
   verifyInSteps: (...given) => inOneStep(() => noop.verify(...given)),
   verify(proof, publicInputs, expected) {
-    const reason =
-      difference(publicInputs, expected) ?? (isEmpty(proof) ? undefined : "the proof is not empty");
-    return reason === undefined ? { valid: true } : { valid: false, reason };
+    const error = difference(publicInputs, expected);
+    if (error !== undefined) return rejectionOf(error);
+    return isEmpty(proof) ? { valid: true } : { valid: false, reason: "the proof is not empty" };
   },
 };
 

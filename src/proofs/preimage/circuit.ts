@@ -11,8 +11,8 @@ import verifying_key from "./verifying-key.json" with { type: "json" };
 const input = z
   .object({
     preimage: z
-      .array(fieldElement, { error: "must be a list of two decimal numbers in strings" })
-      .length(2, { error: "must be a list of two decimal numbers in strings" })
+      .array(fieldElement, { error: "must be a list of two decimal strings" })
+      .length(2, { error: "must be a list of two decimal strings" })
       .meta({
         description:
           "Two secret numbers. At least one must be random, because the digest could be guessed otherwise.",

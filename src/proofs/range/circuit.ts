@@ -12,6 +12,7 @@ const input = z
     value: u64.meta({ description: "The number, below 2^64. Secret.", writeOnly: true }),
     salt: fieldElement.meta({
       description: "Must be random, because the commitment could be guessed otherwise. Secret.",
+      "x-random": true,
       writeOnly: true,
     }),
     lo: u64.describe("Lower bound. Public."),
@@ -19,7 +20,7 @@ const input = z
   })
   .refine(({ value, lo, hi }) => BigInt(lo) <= BigInt(value) && BigInt(value) <= BigInt(hi), {
     path: ["value"],
-    error: "must lie between lo and hi",
+    error: "must be between lo and hi",
   })
   .meta({
     examples: [

@@ -38,19 +38,22 @@ export function* checkInSteps(definition: CircuitDefinition): Steps<DefinitionCh
   if (definition.sealed_only && hasContext)
     return {
       ok: false,
-      reason: "a circuit with a context signal takes no sealed tasks, so it cannot have sealed_only",
+      reason: "sealed_only can't be set, because a circuit with a context signal doesn't accept sealed tasks",
     };
   if (definition.sealed_only && systemOf(definition).reveals_input)
-    return { ok: false, reason: `${definition.system} is not zero-knowledge, so it cannot have sealed_only` };
+    return {
+      ok: false,
+      reason: `sealed_only can't be set, because ${definition.system} is not zero-knowledge`,
+    };
   if (isWitnessOnly(definition)) {
     const { system, artifacts } = definition;
     if ("wasm" in artifacts || !isProvedByPool(system, artifacts, true))
-      return { ok: false, reason: "witness_only is for a circom circuit with the artifact zkey and no wasm" };
+      return { ok: false, reason: "witness_only requires a circom circuit with a zkey artifact and no wasm" };
     if (hasContext)
       return {
         ok: false,
         reason:
-          "a circuit with a context signal cannot have witness_only, because the context is chosen after the witness was submitted",
+          "witness_only can't be set on a circuit with a context signal, because the context is chosen after the witness is submitted",
       };
   }
   const found = yield* judged(systemOf(definition).check(definition));
@@ -80,6 +83,24 @@ export function immutablePart(definition: CircuitDefinition): string {
     ...(definition.sealed_only && { sealed_only: true }),
     ...(isWitnessOnly(definition) && { witness_only: true }),
   });
+}
+
+const PART_NAMES: Readonly<Record<string, string>> = {
+  system: "proof system",
+  key: "verifying key",
+  signals: "list of public signals",
+};
+
+/** Describes the immutable parts in which two definitions differ, such as "wasm file". */
+export function changedParts(before: CircuitDefinition, after: CircuitDefinition): readonly string[] {
+  const differing = (a: Record<string, unknown>, b: Record<string, unknown>): string[] =>
+    Object.keys({ ...a, ...b }).filter((name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]));
+  const [a, b] = [before, after].map((definition) => JSON.parse(immutablePart(definition)));
+  return differing(a, b).flatMap((part) =>
+    part === "artifacts"
+      ? differing(a.artifacts, b.artifacts).map((name) => `${name} file`)
+      : (PART_NAMES[part] ?? `${part} setting`),
+  );
 }
 
 /** SHA-256, in hex, of the fields that verification uses. Call it after `checkDefinition`. */

@@ -19,8 +19,8 @@ import verifying_key from "./verifying-key.json" with { type: "json" };
 const DEPTH = 20;
 const MESSAGE_BYTES_MAX = 1_000;
 
-const siblingsMust = `must be a list of at most ${DEPTH} decimal numbers in strings`;
-const indexMust = "must be a whole number below 2^(number of siblings)";
+const siblingsMust = `must be a list of at most ${DEPTH} decimal strings`;
+const indexMust = "must be an integer below 2^(number of siblings)";
 
 const input = z
   .object({
@@ -44,9 +44,9 @@ const input = z
       .refine(({ index, siblings }) => index < 2 ** siblings.length, { path: ["index"], error: indexMust })
       .describe("The Merkle proof, as `generateMerkleProof` of a Semaphore group returns it."),
     message: z
-      .string({ error: "must be a text" })
+      .string({ error: "must be a string" })
       .refine((text) => utf8Length(text) <= MESSAGE_BYTES_MAX, {
-        error: `must have at most ${MESSAGE_BYTES_MAX} bytes`,
+        error: `must be at most ${MESSAGE_BYTES_MAX} bytes`,
       })
       .describe("The message of the member. Public as a hash."),
     scope: decimalBelow(2n ** 256n, "2^256").describe(
@@ -101,7 +101,7 @@ export const semaphore = groth16Circuit<Input>({
     const leaf = identityCommitment(BigInt(secret));
     yield;
     if (rootOver(leaf, merkle_proof).toString() === merkle_proof.root) return undefined;
-    return { field: "merkle_proof", detail: "does not lead from the identity of this secret to the root" };
+    return { field: "merkle_proof", detail: "does not lead from this secret's identity to the root" };
   },
 
   statement: ({ input: { secret, merkle_proof, message, scope }, context }) =>

@@ -5,7 +5,8 @@ import { InvalidField } from "./system.ts";
 
 export type PublicSignals = readonly { readonly name: string; readonly count: number }[];
 
-export const NOT_PUBLIC = "is not a public signal, so a sealed task may have it only in its envelope";
+export const NOT_PUBLIC =
+  "is not a public signal, so in a sealed task it belongs only in the encrypted envelope";
 
 /** @throws {InvalidField} */
 export function checkClearSignals(signals: PublicSignals, input: object): void {

@@ -16,11 +16,13 @@ const LOOPBACK = /^(?:localhost|127(?:\.[0-9]{1,3}){3}|\[::1\])$/;
 const artifactUrl = z
   .string()
   .max(URL_LENGTH_MAX)
-  .refine(isDownloadable, { error: "must be an https URL without a user name (http on loopback only)" });
+  .refine(isDownloadable, {
+    error: "must be an https URL without credentials (http is allowed only for localhost)",
+  });
 
 const artifact = z.strictObject({
   url: artifactUrl,
-  sha256: z.string().regex(/^[0-9a-f]{64}$/, { error: "must have 64 hexadecimal digits in lower case" }),
+  sha256: z.string().regex(/^[0-9a-f]{64}$/, { error: "must be 64 lowercase hexadecimal digits" }),
   bytes: z.int().positive(),
 });
 
@@ -34,7 +36,7 @@ export const FILE_EXTENSION = /^(?:\.[A-Za-z0-9_-]{1,16}){1,2}$/;
 
 export const fileExtension = z
   .string()
-  .regex(FILE_EXTENSION, { error: 'must be an extension with its dot, like ".json"' })
+  .regex(FILE_EXTENSION, { error: 'must be a file extension including the dot, like ".json"' })
   .describe(
     "The file extension that the prover sees, such as `.json`. It doesn't affect duplicate detection or a circuit's identity.",
   );
@@ -44,7 +46,7 @@ const OF_UPLOAD = "Ignored, so that you can use a completed upload's response as
 /** A file of the cluster's store needs only its id. Its other fields are empty until the router has filled them in. */
 const namedFile = z
   .strictObject({
-    file_id: z.string().regex(/^[\w.-]{1,128}$/, { error: "must be the id of a file" }),
+    file_id: z.string().regex(/^[\w.-]{1,128}$/, { error: "must be a file ID" }),
     ...artifact.shape,
     bytes: z.int().min(0),
     extension: fileExtension,
@@ -58,7 +60,7 @@ const namedFile = z
       context.addIssue({
         code: "custom",
         path: [field],
-        message: file[field] === 0 ? "must be at least 1" : "must be given, unless there is a file_id",
+        message: file[field] === 0 ? "must be at least 1" : "is required unless file_id is set",
       });
   })
   .transform(({ url = "", sha256 = "", bytes = 0, file_id, extension }) => ({
@@ -83,7 +85,7 @@ export function countedFirst<Schema extends z.ZodRecord>(max: number, what: stri
 
 /** A record whose keys are names of files. */
 export function byFileName<Value extends z.ZodType>(max: number, what: string, value: Value) {
-  const rule = "must be a name of up to 32 lower-case letters, digits, - or _, beginning with a letter";
+  const rule = "must be a name of up to 32 lowercase letters, digits, - or _, starting with a letter";
   const record = z.record(z.string().regex(FILE_NAME), value, {
     error: ({ code }) => (code === "invalid_key" ? rule : undefined),
   });
@@ -117,7 +119,7 @@ export function isDownloadable(text: string): boolean {
 
 /** Lists of a circuit have a few dimensions. */
 const LEVELS_MAX = 32;
-const TOO_DEEP = `must have at most ${LEVELS_MAX} levels of lists and objects`;
+const TOO_DEEP = `must not be nested more than ${LEVELS_MAX} levels deep`;
 
 export function isNestedUpTo(levels: number, value: unknown): boolean {
   if (typeof value !== "object" || value === null || value instanceof ExactNumber) return true;
@@ -133,7 +135,7 @@ export const inputObject = z
     (value) =>
       typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber),
     {
-      error: "must be an object with the inputs of the circuit by name",
+      error: "must be an object that maps the circuit's input names to their values",
       abort: true,
     },
   )

@@ -30,7 +30,7 @@ export type ProposeTimeouts = Pick<Propose, "wait_ms" | "expires_in_ms">;
 const EXPIRED: Declined = {
   type: "unavailable",
   code: "overloaded",
-  detail: "the command waited on the leader for longer than its client; nothing was accepted",
+  detail: "the request timed out in the leader's queue; nothing was changed",
   retry_after_ms: 1000,
 };
 
@@ -132,7 +132,7 @@ export class ProposalQueue {
     if (!("id" in command)) return Promise.resolve(command);
     const bytes = bytesOf(command);
     if (bytes > COMMAND_BYTES_MAX) {
-      const detail = `the command has ${bytes} bytes of JSON; ${COMMAND_BYTES_MAX} are allowed`;
+      const detail = `the command is ${bytes} bytes of JSON, but the limit is ${COMMAND_BYTES_MAX}`;
       return Promise.resolve({ type: "unavailable", code: "too-large", detail, retry_after_ms: 0 });
     }
     if (this.#queue.length >= QUEUE_COMMANDS_MAX || this.#queuedBytes + bytes > QUEUE_BYTES_MAX) {

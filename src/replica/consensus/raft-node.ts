@@ -98,7 +98,7 @@ export function declinedBy(refusal: Refusal, notLeader: Declined): Declined {
       return {
         type: "unavailable",
         code: "overloaded",
-        detail: "too much is waiting to be committed",
+        detail: "too many writes are waiting to be committed",
         retry_after_ms,
       };
     case "too-large":

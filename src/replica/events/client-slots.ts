@@ -10,7 +10,7 @@ export const CLIENT_SLOTS_MAX = 1_000;
 export const noFreeSlot: Declined = {
   type: "unavailable",
   code: "overloaded",
-  detail: `${CLIENT_SLOTS_MAX} streams and waiting reads are open on this replica; ask another, or try again later`,
+  detail: `this replica has reached its limit of ${CLIENT_SLOTS_MAX} open streams and long polls; use another replica, or try again later`,
   retry_after_ms: 5000,
 };
 

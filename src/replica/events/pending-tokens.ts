@@ -26,7 +26,7 @@ export class PendingTokens {
     for (let next = Math.max(applied, this.#searched?.index ?? 0) + 1; next <= log.lastIndex; ) {
       const entries = log.read(next, log.lastIndex + 1, PIECE_BYTES);
       const last = entries.at(-1);
-      if (last === undefined) throw new Error(`the log lacks entry ${next}`);
+      if (last === undefined) throw new Error(`log entry ${next} is missing`);
       const change = entries.findLast((entry) => entry.type === "command" && changesTokens(entry.command));
       this.#found = change?.index ?? this.#found;
       this.#searched = { index: last.index, term: last.term };

@@ -14,7 +14,7 @@ import type { Store } from "../storage/store.ts";
 /** Any replica may make this check, not only the leader. */
 export function unknownVersion(command: Command): Unavailable | undefined {
   if (isKnownCommand(command)) return undefined;
-  const detail = `this replica does not know ${command.type} of version ${command.v}: upgrade it, it runs older code than the router`;
+  const detail = `this replica runs an older release than the router, and doesn't support version ${command.v} of ${command.type}: upgrade it`;
   return { type: "unavailable", code: "version-unknown", detail, retry_after_ms: 1000 };
 }
 
@@ -36,13 +36,13 @@ export function versioned(
   if (command.type === "adopt-rules") return command;
   const allowed = allowedRules(founded, applied);
   if (command.v > allowed) {
-    const detail = `this request needs version ${command.v} of the rules, and the cluster keeps version ${allowed} until its upgrade is finalized: run \`troika cluster finalize\``;
+    const detail = `this request needs state machine version ${command.v}, but the cluster stays on version ${allowed} until its upgrade is finalized. Once you no longer need to roll back, run \`troika cluster finalize\``;
     return { type: "unavailable", code: "upgrade-pending", detail, retry_after_ms: 0 };
   }
   const newest = Math.min(known, allowed);
   if (command.v < newest) return { ...command, v: newest };
   if (command.v <= Math.max(known, applied)) return command;
-  const detail = `${command.type} needs version ${command.v} of the rules, and not all replicas are known to run code that has it: try again after the deployment`;
+  const detail = `${command.type} needs state machine version ${command.v}, which not all replicas are known to support yet: try again after the deployment`;
   return { type: "unavailable", code: "version-unknown", detail, retry_after_ms: 1000 };
 }
 
@@ -79,9 +79,9 @@ export class Admission {
     );
     const limits = this.#limits;
     if (memory_bytes >= limits.memory_bytes)
-      return `open tasks and workers take ${memory_bytes} bytes of memory, and ${limits.memory_bytes} are allowed (MEMORY_MB)`;
+      return `open tasks and workers use ${memory_bytes} bytes of memory, and the limit is ${limits.memory_bytes} (MEMORY_MB)`;
     if (database_bytes >= limits.database_bytes)
-      return `the database has ${database_bytes} bytes, and ${limits.database_bytes} are allowed (STORAGE_MB): shorten RETENTION_MS, EVENT_RETENTION or OPERATION_TTL_MS`;
+      return `the database uses ${database_bytes} bytes, and the limit is ${limits.database_bytes} (STORAGE_MB): shorten RETENTION_MS, EVENT_RETENTION or OPERATION_TTL_MS`;
     return undefined;
   }
 
@@ -90,7 +90,7 @@ export class Admission {
     const { max_log_entries } = this.#configuration;
     const { entriesSinceCheckpoint: entries } = this.#checkpoints;
     if (entries < max_log_entries) return undefined;
-    return `${entries} entries of the log are in no checkpoint, and ${max_log_entries} are allowed`;
+    return `${entries} log entries are waiting for a checkpoint, and the limit is ${max_log_entries}`;
   }
 
   /** Marks the leader's own command if it must open no tasks. The retry of a graph goes on in such commands. */
@@ -106,11 +106,11 @@ export class Admission {
     const { max_backlog: tasks, max_backlog_bytes: bytes } = this.#configuration;
     const full = stateMachine.backlogRefusal(command, { tasks, bytes, full: this.stateFull });
     if (full !== undefined) {
-      const detail = `${full}; nothing was accepted, try again when some have ended`;
+      const detail = `${full}; nothing was changed, so try again later`;
       return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 5000 };
     }
     if (this.logFull === undefined) return undefined;
-    const detail = `${this.logFull}: nothing was accepted`;
+    const detail = `${this.logFull}; nothing was changed`;
     return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1000 };
   }
 }

@@ -26,7 +26,7 @@ export class FailingCommands {
     const last = failures?.at(-1) ?? 0;
     if (failures === undefined || failures.length < FAILURES_MAX || now >= last + PAUSE_MS) return undefined;
     if (last - first > WITHIN_MS) return undefined;
-    const detail = `the state machine has failed to apply ${FAILURES_MAX} commands of type ${type} within a minute; the next one is accepted in some seconds`;
+    const detail = `the state machine failed to apply ${FAILURES_MAX} ${type} commands within a minute; try again in a few seconds`;
     return { type: "unavailable", code: "overloaded", detail, retry_after_ms: last + PAUSE_MS - now };
   }
 }

@@ -42,7 +42,7 @@ export async function sweep(
       log({
         level: "warn",
         replica: "leader",
-        message: "file not deleted yet",
+        message: "could not delete a file, will retry",
         file_id,
         error: String(error),
       });

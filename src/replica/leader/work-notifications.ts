@@ -89,7 +89,7 @@ export class WorkNotifier {
   /** A worker has one socket: a newer one replaces it. */
   connected({ worker_id, boot_id, token, expires_at }: Listener, socket: WorkerSocket): void {
     const before = this.#connections.get(worker_id);
-    if (before) end(before.socket, REPLACED, "another socket of the same worker was opened");
+    if (before) end(before.socket, REPLACED, "the same worker opened another socket");
     this.#connections.set(worker_id, {
       worker_id,
       boot_id,
@@ -144,7 +144,7 @@ export class WorkNotifier {
       const connection = this.#connections.get(worker_id);
       if (connection === undefined || listenerRefusal(connection, stateMachine) === undefined) continue;
       this.disconnected(worker_id, connection.socket);
-      end(connection.socket, TRY_AGAIN, "this process is not registered, or its token has ended");
+      end(connection.socket, TRY_AGAIN, "this process is not registered, or its token is no longer valid");
     }
     this.#unchecked.clear();
   }

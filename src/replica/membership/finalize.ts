@@ -27,18 +27,18 @@ export function lackOfRules(
   rules: number,
 ): ChangeRefused | undefined {
   if (known >= rules) return undefined;
-  const detail = `${name} runs an older release, which knows version ${known} of the rules and not version ${rules}: upgrade it, and repeat this`;
+  const detail = `${name} runs an older release, which supports state machine version ${known} but not ${rules}: upgrade it, and try again`;
   return refused("upgrade-pending", detail);
 }
 
 function objectionOf(member: string, introduction: Introduction | undefined): ChangeRefused | undefined {
   const name = nameOf(member);
   if (introduction === undefined) {
-    const detail = `${name} does not answer the leader, and every member must confirm the new rules: start it, or replace or remove it if it is lost`;
+    const detail = `${name} is not responding to the leader, and every replica must confirm the upgrade: start it, or replace or remove it if it is lost`;
     return refused("replica-unreachable", detail);
   }
   if (idOf(introduction) === member) return lackOfRules(introduction, RULES_VERSION);
-  return refused("upgrade-pending", `${name} has lost its storage: finish its replacement, and repeat this`);
+  return refused("upgrade-pending", `${name} has lost its storage: finish replacing it, and try again`);
 }
 
 /** The caller has confirmed that this replica leads, and has applied all committed entries. */
@@ -56,6 +56,6 @@ export async function finalize({
   if (first !== undefined) return { ...first, detail: objections.map(({ detail }) => detail).join("; ") };
   const command = { ...commandOf({ type: "adopt-rules" }, crypto.randomUUID()), v: RULES_VERSION };
   const answer = await proposals.propose(command);
-  if (answer.type === "appended") throw new Error("an answer was given before the entry was applied");
+  if (answer.type === "appended") throw new Error("a response was sent before the entry was applied");
   return answer.type === "applied" ? finalized : answer;
 }

@@ -122,7 +122,7 @@ export async function untilCaughtUp(
 
 /** Why a learner is not promoted. */
 export function notCaughtUp(node_id: ReplicaName, matched: number, commit: number): string {
-  return `${node_id} holds the log up to ${matched} of ${commit}, or answers too slowly; make sure that it runs, and try again when it has caught up`;
+  return `${node_id} is behind or responding slowly (it has ${matched} of ${commit} log entries); make sure that it is running, and try again when it has caught up`;
 }
 
 /** Nothing was changed. */
@@ -139,11 +139,11 @@ export function refusalOf(
     case "invalid-change":
       return refused("member-unknown", refusal.reason);
     case "transferring":
-      return refused("change-in-progress", `leadership is being handed over to ${nameOf(refusal.successor)}`);
+      return refused("change-in-progress", `leadership is being transferred to ${nameOf(refusal.successor)}`);
     case "change-in-progress":
-      return refused("change-in-progress", "the last change of the members is not in force yet");
+      return refused("change-in-progress", "the previous membership change has not taken effect yet");
     default: {
-      const detail = `the leader cannot change the members now: ${refusal.type}`;
+      const detail = `the leader cannot change the membership right now: ${refusal.type}`;
       return { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1000 };
     }
   }

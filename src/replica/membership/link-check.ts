@@ -109,7 +109,9 @@ export class LinkCheck {
     for (const successor of members.ids.filter(misses).sort((a, b) => wasTried(a) - wasTried(b))) {
       if (raft.transferLeadership(successor).type !== "started") continue;
       this.#handover = { successor, at: now(), pause_ms };
-      log(`raft: a majority cannot call this leader, so it hands over to ${nameOf(successor)}`);
+      log(
+        `raft: a quorum cannot reach this leader, so it is transferring leadership to ${nameOf(successor)}`,
+      );
       return;
     }
   }
@@ -176,7 +178,7 @@ export class LinkCheck {
       member === id || answers[asked.indexOf(member ?? "")] === true;
     const isConfirmed = isQuorum(members.configuration, sleeps) && (!needsLeader || sleeps(leader));
     if (isConfirmed || !quiesced || !quiescence.sleepsAt(position)) return;
-    log(`raft: the group is not idle as a whole, silent=${this.#silent.map(nameOf).join(",")}`);
+    log(`raft: not all replicas are idle, silent=${this.#silent.map(nameOf).join(",")}`);
     void quiescence.wake();
   }
 }

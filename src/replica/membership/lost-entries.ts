@@ -13,7 +13,7 @@ import { log } from "../../telemetry/log.ts";
 
 export function describeLostEntries(name: string): string {
   return (
-    `${name} has lost log entries that it had confirmed, as after a restore of its disk. ` +
+    `${name} has lost log entries that it had acknowledged, perhaps because its disk was restored from a snapshot. ` +
     `Replace it: run \`troika cluster remove ${name}\`, then \`cluster add\` and \`cluster promote\` with that name`
   );
 }

@@ -56,7 +56,7 @@ export class Members {
   get configuration(): RaftConfiguration {
     const { raft, id } = this.#options;
     const { configuration } = raft.status;
-    if (!configuration) throw new Error(`${id} has no configuration, though it was founded`);
+    if (!configuration) throw new Error(`${id} has no configuration, although it was bootstrapped`);
     return configuration;
   }
 
@@ -181,7 +181,7 @@ export class Members {
     if (!settled || (own_ahead_ms !== 0) === this.#wasClockWrong) return;
     this.#wasClockWrong = own_ahead_ms !== 0;
     const difference = `ahead_of_majority_ms=${Math.round(own_ahead_ms)}`;
-    log(`clock: ${this.#wasClockWrong ? difference : "agrees with a majority's again"}`);
+    log(`clock: ${this.#wasClockWrong ? difference : "back in sync with the other replicas"}`);
   }
 
   #heardSince(member: string, since: number): boolean {

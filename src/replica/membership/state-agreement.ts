@@ -59,7 +59,7 @@ export class StateAgreement {
   get refusal(): Unavailable | undefined {
     const { differsAt } = this.#options.store;
     if (differsAt === undefined) return undefined;
-    const detail = `the state of this replica differs from that of the majority, as noticed at log entry ${differsAt}: it answers again when it has replaced its state by another member's`;
+    const detail = `this replica's state has diverged from the majority's (detected at log entry ${differsAt}); it will serve requests again after copying another replica's state`;
     return { type: "unavailable", code: "state-differs", detail, retry_after_ms: 1_000 };
   }
 
@@ -111,7 +111,7 @@ export class StateAgreement {
     this.differences++;
     this.#options.counted();
     const from = verdict.type === "others" ? "the majority's" : "this leader's, and no majority agrees";
-    log(`state: that of ${names} differs from ${from}; noticed at log entry ${applier.index}`);
+    log(`state: ${names} has a state that differs from ${from}; detected at log entry ${applier.index}`);
   }
 
   #transferLeadership(majority: readonly string[]): void {
@@ -134,7 +134,7 @@ export class StateAgreement {
     this.#options.counted();
     store.markDiffering(index);
     log(
-      `state: differs from the majority's, noticed at log entry ${index}: this replica answers nothing until it is replaced`,
+      `state: differs from the majority's, detected at log entry ${index}; this replica won't serve requests until its state is replaced`,
     );
     stopped();
   }
@@ -169,7 +169,7 @@ export class StateAgreement {
     }
     store.replaceTables(snapshot);
     applier.replay();
-    log(`state: replaced by that of another member at log entry ${index}: this replica answers again`);
+    log(`state: replaced with another replica's copy at log entry ${index}; serving requests again`);
     return true;
   }
 }

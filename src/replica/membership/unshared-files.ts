@@ -13,14 +13,14 @@ import type { StateMachine } from "../../state-machine/index.ts";
 import type { QueryAnswers } from "../../state-machine/views.ts";
 
 const STEPS =
-  "add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to its variables.json, stop it, run `troika hosts move-files` with its directory, and start it again. Give the new hosts the same variables (docs/one-server.md#grow-to-three-hosts)";
+  "add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to its variables.json, stop it, run `troika hosts move-files` on its directory, and start it again. Use the same settings on the new hosts (docs/one-server.md#grow-to-three-hosts)";
 
 /** The client repeats its request, and the router then refuses it with `no-file-store`. */
 export const HAS_GROWN: Declined = {
   type: "unavailable",
   code: "overloaded",
   detail:
-    "the results of this circuit are files, but the cluster has grown, and one of its hosts has no S3_URL",
+    "this circuit's results are files, which a cluster with several hosts must store in a bucket, but one host has no S3_URL",
   retry_after_ms: 1_000,
 };
 
@@ -91,9 +91,9 @@ export function growthRefusal(
 ): string | undefined {
   if (!isOnOneHost(file_store) || members.length > 1) return undefined;
   if (has_objects || (machine.files.usage?.files ?? 0) > 0)
-    return `the cluster's files are only on the disk of its one host: ${STEPS}`;
+    return `the cluster's files are stored on its only host's disk, where other hosts can't read them: ${STEPS}`;
   const circuit = circuitWithResultFiles(machine);
   return (
-    circuit && `the results of the circuit ${circuit} are files, and only one host has a store: ${STEPS}`
+    circuit && `the results of the circuit ${circuit} are files, but only one host has a file store: ${STEPS}`
   );
 }

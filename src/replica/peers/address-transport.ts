@@ -102,5 +102,5 @@ async function send(
   });
   if (response.ok) return response.text();
   await response.body?.cancel();
-  throw new Error(`it answers ${response.status}`);
+  throw new Error(`it returned HTTP ${response.status}`);
 }

@@ -127,10 +127,10 @@ async function fetchAnswer(
   if (short !== null) return short;
   if (response.ok) return response.text();
   await response.body?.cancel();
-  if (response.status !== 404) throw new Error(`it answers ${response.status}`);
+  if (response.status !== 404) throw new Error(`it returned HTTP ${response.status}`);
   // A replica of the release before knows only the method.
   const answer = await stub.ask(path, init.body);
-  if (answer === undefined) throw new Error("it does not hear its peers now");
+  if (answer === undefined) throw new Error("it is not accepting messages from its peers");
   return answer;
 }
 
@@ -196,7 +196,7 @@ export class Timeouts {
         continue;
       }
       this.#waiting.delete(waiting);
-      waiting.reject(new Error(`no answer within ${timeout_ms} ms`));
+      waiting.reject(new Error(`no response within ${timeout_ms} ms`));
     }
   }
 }

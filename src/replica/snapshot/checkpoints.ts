@@ -112,7 +112,7 @@ export class Checkpoints {
     let failure = error;
     for (let size = last - this.index; size > 1; ) {
       size = Math.ceil(size / PIECES);
-      log(`checkpoint: failed, and is tried again after every ${size} entries: ${String(failure)}`);
+      log(`checkpoint: failed, will retry every ${size} entries: ${String(failure)}`);
       try {
         applier.replay(last, (index) => {
           if (index === last || index - this.index >= size) this.#write();

@@ -182,6 +182,6 @@ function positionOfLast(rows: readonly TableRow[]): RecordPosition | undefined {
 function differing(what: string, here: RowsDigest, there: RowsCheck | undefined): Differs | undefined {
   if (there !== undefined && here.equals(there)) return undefined;
   const { count, digest } = here.check;
-  const detail = `${what}: ${count} rows with digest ${digest} are here, ${there?.count} with ${there?.digest} there`;
+  const detail = `${what}: received ${count} rows with digest ${digest}, but the sender has ${there?.count} with ${there?.digest}`;
   return { type: "differs", detail };
 }

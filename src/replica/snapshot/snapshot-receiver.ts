@@ -70,7 +70,7 @@ export class SnapshotReceiver {
       const offer = this.#offer;
       const took = await this.#download(offer).catch((error: unknown) => {
         if (!(error instanceof Aborted || error instanceof Unreadable)) throw error;
-        log(`snapshot: from ${offer.from} not taken in: ${error.message}`);
+        log(`snapshot: from ${offer.from} not installed: ${error.message}`);
         return false;
       });
       if (took || this.#offer.from === offer.from) this.#offer = undefined;
@@ -85,17 +85,17 @@ export class SnapshotReceiver {
     for (let beginning = 1; beginning <= STARTS_MAX; beginning++) {
       const pull = this.#startDownload(from);
       const outcome = await pull.run();
-      if (outcome.type === "differs") log(`snapshot: from ${from} refused: ${outcome.detail}`);
+      if (outcome.type === "differs") log(`snapshot: from ${from} rejected: ${outcome.detail}`);
       if (outcome.type !== "complete") continue;
       const { snapshot } = outcome;
       this.#throwIfSuperseded(from);
       this.#options.install({ ...(this.#offer ?? offer), snapshot });
       store.dropStaged();
-      log(`snapshot: taken in index=${snapshot.last.index} ${pull.summary}`);
+      log(`snapshot: installed index=${snapshot.last.index} ${pull.summary}`);
       pull.end("delivered");
       return true;
     }
-    throw new Aborted(`it was begun ${STARTS_MAX} times`);
+    throw new Aborted(`the download was started ${STARTS_MAX} times without finishing`);
   }
 
   #startDownload(from: string): SnapshotDownload {
@@ -123,12 +123,12 @@ export class SnapshotReceiver {
       await sleep(ATTEMPT_PAUSE_MS);
       this.#throwIfSuperseded(from);
     }
-    throw new Aborted(`${from} does not answer`);
+    throw new Aborted(`${from} is not responding`);
   }
 
   /** A newer leader's offer replaces this one. */
   #throwIfSuperseded(from: string): void {
     if (this.#closed) throw new Aborted("this replica was stopped");
-    if (this.#offer?.from !== from) throw new Aborted(`${this.#offer?.from} offers another`);
+    if (this.#offer?.from !== from) throw new Aborted(`${this.#offer?.from} offered a different snapshot`);
   }
 }

@@ -152,6 +152,10 @@ function seconds(ms: number): string {
   return `${ms / 1_000} s`;
 }
 
+export function unresponsiveWarning(name: string, timeoutMs: number): string {
+  return `${name} has not responded for more than ${seconds(timeoutMs)}`;
+}
+
 function warningsOf(
   views: readonly MemberView[],
   voters: number,
@@ -159,19 +163,22 @@ function warningsOf(
   silent_ms: number,
 ): readonly string[] {
   const warnings: string[] = [];
-  if (voters === 1) warnings.push("one voter: no failure is tolerated");
+  if (voters === 1) warnings.push("the cluster has only one voter, so it cannot tolerate any failure");
   else if (voters % 2 === 0 && !joint) {
     warnings.push(
-      `${voters} voters: an even number tolerates no more failures than ${voters - 1}, and needs more of them to agree`,
+      `${voters} voters tolerate no more failures than ${voters - 1}, but need a larger quorum: use an odd number`,
     );
   }
-  if (joint) warnings.push("a change of the members is under way: two majorities must agree");
+  if (joint)
+    warnings.push(
+      "a membership change is in progress, so writes need a quorum of both the old and the new voters",
+    );
   for (const member of views) {
     const { node_id, reachable, role, incarnation } = member;
     const other = views.some((one) => one !== member && one.node_id === node_id);
     // That an old replica is silent while it is being replaced needs no action.
     if (reachable === false && (!other || role === "learner"))
-      warnings.push(`${node_id} has been silent for more than ${seconds(silent_ms)}`);
+      warnings.push(unresponsiveWarning(node_id, silent_ms));
     if (other && role === "learner") {
       warnings.push(`${node_id} is being replaced: promoting incarnation ${incarnation} removes the old one`);
     }
@@ -184,12 +191,12 @@ function clockWarnings({ wrong, log_ahead_ms }: LogClock): readonly string[] {
   const warnings = Array.from(
     wrong,
     ([id, ms]) =>
-      `the clock of ${nameOf(id)} is ${rounded(ms)} ${ms > 0 ? "ahead of" : "behind"} the group's time: set it right before a second clock goes wrong`,
+      `the clock of ${nameOf(id)} is ${rounded(ms)} ${ms > 0 ? "ahead of" : "behind"} the cluster's time: correct it before a second clock drifts`,
   );
   if (log_ahead_ms < LOG_AHEAD_MS_MIN) return warnings;
   return [
     ...warnings,
-    `the log's time is ${rounded(log_ahead_ms)} ahead of the clocks: nearer deadlines expire at once, and delays and leases take twice as long, for another ${rounded(2 * log_ahead_ms)}; see "A wrong clock" in docs/troubleshooting.md`,
+    `the log's time is ${rounded(log_ahead_ms)} ahead of the clocks. For the next ${rounded(2 * log_ahead_ms)}, deadlines before that time expire immediately, and delays and leases take twice as long; see "A wrong clock" in docs/troubleshooting.md`,
   ];
 }
 
@@ -204,8 +211,9 @@ function stallsOf(
     if (members.hasLostEntries(idOfView(view))) return describeLostEntries(view.node_id);
     if (view.reachable === false || !members.stalls(idOfView(view))) return [];
     const progress = status.role === "leader" ? status.progress.get(idOfView(view)) : undefined;
-    const cause = progress?.type === "snapshot" ? "it is being sent a snapshot" : "its own log says why";
-    return `${view.node_id} answers but has stored nothing for more than ${seconds(stalled_ms)}: its match_index is ${view.match_index}, the log ends at ${status.lastLog.index}; ${cause}`;
+    const cause =
+      progress?.type === "snapshot" ? "it is downloading a snapshot" : "check its log for the cause";
+    return `${view.node_id} is responding, but has stored nothing for more than ${seconds(stalled_ms)} (it has ${view.match_index} of ${status.lastLog.index} log entries); ${cause}`;
   });
 }
 
@@ -217,7 +225,7 @@ function differencesOf({ members, agreement }: Engine): readonly string[] {
   const names = verdict.members.map(nameOf).join(" and ");
   const what =
     verdict.type === "others"
-      ? "differs from the majority's: it answers nothing until it has replaced its state"
+      ? "differs from the majority's, so it won't serve requests until it has copied another replica's state"
       : "differs from the leader's, and no majority agrees: see docs/troubleshooting.md";
   return [`the state of ${names} ${what}`];
 }

@@ -29,7 +29,7 @@ export function fileWarnings(usage: FileUsage | undefined): readonly string[] {
   if (undeleted === 0) return [];
   const files = undeleted === 1 ? "1 deleted file" : `${undeleted} deleted files`;
   return [
-    `the store has failed to remove the bytes of ${files} (${error ?? "no reason known"}): see docs/files.md#watch-the-store`,
+    `the file store failed to remove ${files} (${error ?? "unknown error"}): see docs/files.md#watch-the-store`,
   ];
 }
 
@@ -43,6 +43,6 @@ export function roomWarnings(
   const room = Math.max(0, limit - bytes);
   if (room >= Math.max(limit / 10, bytes / Math.max(1, files))) return [];
   return [
-    `files of more than ${room} bytes are refused: delete tasks that have ended, or raise FILE_STORAGE_MB`,
+    `file storage is almost full, so files larger than ${room} bytes are rejected: raise FILE_STORAGE_MB, or delete finished tasks that you no longer need`,
   ];
 }

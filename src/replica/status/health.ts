@@ -41,13 +41,14 @@ type Condition = "healthy" | "electing" | "cut-off" | "failed" | "did not wake" 
 const DEGRADED: readonly Condition[] = ["electing", "catching up"];
 
 const REASONS: Readonly<Record<Exclude<Condition, "healthy">, string>> = {
-  electing: "no leader that reaches a majority is known; an election is due",
-  "cut-off": "no majority can be reached",
-  failed: "this replica failed and is about to be restarted: its log says why",
+  electing: "there is no leader with a quorum; waiting for an election",
+  "cut-off": "a quorum of replicas cannot be reached",
+  failed: "this replica failed and is about to restart: check its log for the cause",
   "did not wake":
-    "this replica could not take part when it last woke: it tries again when its health or status is read, at most every 30 s",
-  "catching up": "this replica takes in a snapshot from the leader",
-  stuck: "committed log entries wait, and this replica has applied none for some seconds: its log says why",
+    "this replica could not rejoin the cluster when it last woke up; reading its health or status triggers a retry, at most every 30 s",
+  "catching up": "this replica is downloading a snapshot from the leader",
+  stuck:
+    "this replica has not applied its committed log entries for several seconds: check its log for the cause",
 };
 
 /** Whether this replica can, as far as it knows, have a write committed now. */
@@ -100,9 +101,7 @@ export function reasonOf(view: ReplicaView): string | undefined {
   if (view.engine?.members.lostEntries.found === true) return describeLostEntries(view.name);
   const condition = conditionOf(view);
   if (condition === "healthy") return undefined;
-  return view.fault.isolated
-    ? "isolated by a fault: no peer hears this replica or is heard"
-    : REASONS[condition];
+  return view.fault.isolated ? "isolated from its peers by fault injection" : REASONS[condition];
 }
 
 export function healthOf(view: ReplicaView): Health {

@@ -9,7 +9,7 @@ import { failuresInARow, isFailing } from "../../state-machine/records.ts";
 import { RULE } from "../../state-machine/rules.ts";
 import type { CircuitCounts } from "../../state-machine/views.ts";
 import type { Engine } from "../engine.ts";
-import { clusterOf, leadershipOf } from "./cluster-view.ts";
+import { clusterOf, leadershipOf, unresponsiveWarning } from "./cluster-view.ts";
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 import { settingsReport } from "./settings.ts";
 
@@ -29,6 +29,9 @@ function processId(): string {
 export async function reportOf(view: ReplicaView, engine: Engine): Promise<ReplicaReport> {
   const { voters, quorum, failures_tolerated_now, warnings, refusals, members } = clusterOf(view);
   const region = members.find(({ node_id }) => node_id === view.name)?.region;
+  const unresponsive = members
+    .filter(({ reachable }) => reachable === false)
+    .map(({ node_id }) => [node_id, unresponsiveWarning(node_id, view.configuration.partition_detection_ms)]);
   const { electedAt } = engine.leadership;
   const { time, backups } = engine.stateMachine;
   const expects_backup = view.configuration.tokens !== undefined && engine.allowedRules >= RULE.backupReports;
@@ -42,6 +45,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
       quorum,
       failures_tolerated_now: failures_tolerated_now ?? undefined,
       warnings,
+      ...(unresponsive.length > 0 && { unresponsive: Object.fromEntries(unresponsive) }),
       refusals,
       ...queueOf(view, engine),
     },

@@ -21,8 +21,8 @@ export function refusalsOf({ configuration, store }: ReplicaView, engine: Engine
     tasks >= max_backlog && `the backlog has reached ${max_backlog} tasks (MAX_BACKLOG): ${remedy}`,
     // The backlog stays below this limit, so it counts as full when a task of its average size does not fit.
     bytes + bytes / Math.max(1, tasks) > max_backlog_bytes &&
-      `the inputs of the backlog fill its ${max_backlog_bytes} bytes (MAX_BACKLOG_BYTES): ${remedy}`,
-    unfinishedImport !== undefined && "an import is not finished",
-    upload && `their files cannot be uploaded, as ${upload.detail}`,
+      `the backlog's inputs have reached the limit of ${max_backlog_bytes} bytes (MAX_BACKLOG_BYTES): ${remedy}`,
+    unfinishedImport !== undefined && "an import is still in progress",
+    upload && `their files cannot be uploaded: ${upload.detail}`,
   ].filter((reason) => typeof reason === "string");
 }

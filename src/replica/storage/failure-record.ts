@@ -46,7 +46,7 @@ export class FailureRecord {
       return fullDiskReason(this.#now());
     const { count, index, error, at } = last;
     const next = new Date(at + PAUSE_MS).toISOString();
-    return `this replica has failed ${count} times in a row after log entry ${index}: ${error}. It takes part in nothing, and tries again at ${next}`;
+    return `this replica has failed ${count} times in a row after log entry ${index}: ${error}. It is offline until its next retry at ${next}`;
   }
 
   get declined(): Unavailable | undefined {

@@ -8,7 +8,7 @@ const PAUSE_MS_MIN = 1_000;
 const PAUSE_MS_MAX = 16_000;
 /** A disk that is full again after this time is reported anew. */
 const FORGOTTEN_MS = 600_000;
-const REASON = "the database or disk is full (SQLITE_FULL). This replica takes no part until there is room";
+const REASON = "the database or disk is full (SQLITE_FULL). This replica is offline until you free up space";
 
 let pause_ms = 0;
 let until = 0;

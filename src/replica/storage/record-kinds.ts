@@ -62,7 +62,7 @@ export function storedTables(): readonly StoredTable[] {
 export class UnknownKind extends Unreadable {
   constructor(kind: string) {
     super(
-      `there are records of kind ${kind}, which this code does not know: upgrade this replica, which runs older code; nothing was changed`,
+      `this release does not support records of kind ${kind}: upgrade this replica, which runs an older release; nothing was changed`,
     );
     this.name = "UnknownKind";
   }

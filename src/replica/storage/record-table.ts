@@ -216,7 +216,7 @@ export class RecordTable {
     const query = `SELECT body FROM ${this.#sharing} WHERE place = ?`;
     return keysIn(row).map((key) => {
       const sharer = this.#sql.exec<{ body: string }>(query, this.#ownerOf(key)).toArray()[0];
-      if (sharer === undefined) throw new Error(`${key} of ${this.#name} is listed, and not there`);
+      if (sharer === undefined) throw new Error(`${key} is listed in ${this.#name}, but is missing`);
       return { key, body: sharer.body };
     });
   }

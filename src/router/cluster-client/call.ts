@@ -104,7 +104,7 @@ export async function within<Value>(
   result: Promise<AttemptResult<Value>>,
 ): Promise<AttemptResult<Value>> {
   const tooLate = Promise.withResolvers<AttemptResult<Value>>();
-  const timer = setTimeout(() => tooLate.resolve(brokenBy(replica, "no answer in time")), timeout_ms);
+  const timer = setTimeout(() => tooLate.resolve(brokenBy(replica, "timed out")), timeout_ms);
   try {
     return await Promise.race([result, tooLate.promise]);
   } finally {
@@ -125,11 +125,11 @@ export function startStream<Path extends keyof ReplicaStreams>(
     if (response.ok) return response;
     if (response.status === 409) return JSON.parse(await response.text());
     await response.body?.cancel();
-    throw new Error(`it answered ${response.status}`);
+    throw new Error(`it returned HTTP ${response.status}`);
   };
   return {
     ...attemptOf(replica, opened()),
-    abandon: () => controller.abort(new Error("another replica answered")),
+    abandon: () => controller.abort(new Error("another replica responded")),
   };
 }
 
@@ -146,6 +146,6 @@ export function startSocket(
   };
   return {
     ...attemptOf(replica, opened()),
-    abandon: () => controller.abort(new Error("another replica answered")),
+    abandon: () => controller.abort(new Error("another replica responded")),
   };
 }

@@ -329,24 +329,25 @@ function exhausted(search: Search, rules: SearchRules): Unanswered {
   const { place, declined, broken, hasLeader } = search.evidence;
   const { replica } = search.last;
   if (!nothingHappened(search, rules)) {
-    const detail = "no leader confirmed the write in time; it may have been committed, or be committed later";
+    const detail = "no leader confirmed the write in time, so it may or may not take effect";
     return { type: "outcome-unknown", detail, ...(place === undefined ? {} : { place }) };
   }
   const isSilent = broken !== undefined || search.inFlight.length > 0;
   if (only === true && first !== undefined && declined === undefined && isSilent)
-    return { type: "unreachable", replica: first, detail: broken ?? "no answer in time" };
+    return { type: "unreachable", replica: first, detail: broken ?? "timed out" };
   if (declined !== undefined && declined.code !== "no-leader") return declined;
   // An operator who reads `no-leader` looks for a lost majority, so a timeout alone must not be reported as that.
   if (hasLeader ?? search.failures === 0) {
-    const detail = declined?.detail ?? `${replica} did not answer in time`;
+    const detail = declined?.detail ?? `${replica} did not respond in time`;
     return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1_000 };
   }
   // The router has asked no other replica, so it cannot know whether the group has a leader.
   if (only === true) {
-    const reason = declined?.detail ?? "it got no answer from a leader";
-    const detail = `${replica} cannot confirm that its state is current (${reason}); the group may still have a leader, so try another replica`;
+    const reason = declined?.detail ?? "no leader responded to it";
+    const detail = `${replica} cannot confirm that its state is current (${reason}); the cluster may still have a leader, so try another replica`;
     return { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
   }
-  const detail = "no leader with a majority was found in time";
+  const detail =
+    "the cluster has no leader right now; if this continues, check that a majority of its replicas are running and can reach each other";
   return declined ?? { type: "unavailable", code: "no-leader", detail, retry_after_ms: 1_000 };
 }

@@ -14,21 +14,21 @@ export type Unanswered =
   | (Extract<Declined, { readonly type: "outcome-unknown" }> & { readonly overloaded?: true });
 
 export function overloaded(replica: ReplicaName): Extract<Declined, { readonly type: "unavailable" }> {
-  const detail = `the platform reports that ${replica} is overloaded; nothing was accepted`;
+  const detail = `the platform reports that ${replica} is overloaded; nothing was changed`;
   return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1_000 };
 }
 
 export function stoppedProblem(replica: ReplicaName): Problem {
   return problem(
     "replica-stopped",
-    `${replica} was stopped by an operator; start it, or ask another replica`,
+    `${replica} was stopped by an operator; start it, or use another replica`,
   );
 }
 
 export function unreachableProblem(replica: ReplicaName, detail: string): Problem {
   return problem(
     "replica-unreachable",
-    namesMismatch(detail) ? detail : `${replica} does not answer (${detail})`,
+    namesMismatch(detail) ? detail : `${replica} is not responding (${detail})`,
   );
 }
 
@@ -50,10 +50,11 @@ export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: bo
       if (code === "overloaded" || code === "too-large" || code === "import-in-progress")
         return problem(code, detail, { retry_after_ms });
       if (code === "upgrade-pending") return problem(code, detail);
-      const advice = reads
-        ? "in the API, add ?consistency=stale to read what one replica knows"
-        : "nothing was accepted";
-      return problem(code, `${detail}; ${advice}`, { retry_after_ms });
+      if (!reads) return problem(code, `${detail}; nothing was changed`, { retry_after_ms });
+      return problem(code, detail, {
+        retry_after_ms,
+        http_hint: "add ?consistency=stale to read one replica's state, which may be out of date",
+      });
     }
   }
 }

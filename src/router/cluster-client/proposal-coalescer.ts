@@ -28,7 +28,7 @@ const LINKS_MAX = 100;
 const CLIENT_HAS_GONE: Declined = {
   type: "unavailable",
   code: "overloaded",
-  detail: "the client closed its request before it was sent to the leader; nothing was accepted",
+  detail: "the client disconnected before the request reached the leader; nothing was changed",
   retry_after_ms: 1_000,
 };
 
@@ -168,7 +168,7 @@ async function send(
   const answer = decode(await transport.ask(replica, "/proposals", together, options));
   const answers = answer.type === "answers" ? answer.answers : requests.map(() => answer);
   if (answers.length === requests.length) return answers as Answers;
-  throw new Error(`the replica answered ${answers.length} of ${requests.length} proposals`);
+  throw new Error(`the replica responded to ${answers.length} of ${requests.length} proposals`);
 }
 
 /** Gives each waiting proposal its answer. If the caller's own proposal was sent too, its answer comes first and is skipped. */

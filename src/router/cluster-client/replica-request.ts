@@ -40,7 +40,7 @@ export function resultOf<Value>(replica: ReplicaName, answer: AttemptResult<Valu
     case "unavailable":
       return { ok: false, problem: problem(answer.code, answer.detail) };
     default:
-      return { ok: false, problem: unreachableProblem(replica, `it answers ${answer.type}`) };
+      return { ok: false, problem: unreachableProblem(replica, `it returned ${answer.type}`) };
   }
 }
 
@@ -58,7 +58,7 @@ export async function setFault(
     const options = { request_id, timeout_ms: Math.max(1, deadline - Date.now()) };
     const answer = await startAttempt(transport, replica, "/fault", encode(fault), options).result;
     if (answer.type === "answer") return { ok: true, value: answer.value.result };
-    const detail = answer.type === "broken" ? answer.detail : `it answers ${answer.type}`;
+    const detail = answer.type === "broken" ? answer.detail : `it returned ${answer.type}`;
     if (Date.now() + FAULT_RETRY_PAUSE_MS >= deadline) {
       return { ok: false, problem: unreachableProblem(replica, detail) };
     }

@@ -66,7 +66,7 @@ export function routerTransport(getStub: GetStub<ReplicaStub>, membership?: Host
       const refusal = membership && (await membership.refusalAt(replica, stub));
       if (refusal) return JSON.stringify(refusal) as JsonText<Declined>;
       const answer = await (early ?? call());
-      if (answer === undefined) throw new Error(`${path} has no answer`);
+      if (answer === undefined) throw new Error(`${path} returned no response`);
       return answer as JsonText<ReplicaCalls[Path]["response"] | Declined>;
     },
     stream: (replica, path, body, signal) => fetchFrom(replica, path, { method: "POST", body, signal }),

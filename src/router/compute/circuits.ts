@@ -78,7 +78,7 @@ export function statementBytes({ signal_count }: TaskCircuit): number {
 }
 
 const unknown = (name: string): Result<never> => {
-  const detail = `there is no circuit ${name}; GET /api/v1/circuits lists the available circuits`;
+  const detail = `there is no circuit ${name}`;
   return { ok: false, problem: problem("circuit-unknown", detail) };
 };
 
@@ -86,7 +86,7 @@ const TOO_MANY_KEYS: Result<never> = {
   ok: false,
   problem: problem(
     "too-large",
-    "the batch names too many circuits with large keys: send this item in another",
+    "the batch uses too many circuits with large keys: send this item in a separate batch",
   ),
 };
 
@@ -149,7 +149,7 @@ async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskC
       return { ok: true, value: registeredCircuit(circuit) };
     }
     if (circuit !== null) {
-      const detail = `circuit ${name} was retired and takes no new tasks`;
+      const detail = `circuit ${name} was retired, and no longer accepts tasks`;
       return { ok: false, problem: problem("circuit-retired", detail) };
     }
   }
@@ -166,14 +166,16 @@ function taskCircuit(circuit: Circuit): TaskCircuit {
   };
 }
 
-const NOT_SEALED = { field: "sealed", detail: "is missing: this circuit takes only sealed tasks" };
+const NOT_SEALED = { field: "sealed", detail: "is missing: this circuit accepts only sealed tasks" };
 const SEALED_WITH_CONTEXT = {
   field: "sealed",
-  detail: "is not for a circuit with a context signal: a copy of the envelope would get a new valid proof",
+  detail:
+    "can't be used with a circuit that has a context signal, because anyone who copied the envelope could get a new valid proof",
 };
 const SEALED_AND_REVEALED = {
   field: "sealed",
-  detail: "is not for this circuit: its proofs are not zero-knowledge, and the cluster reads them",
+  detail:
+    "can't be used with this circuit, because its proofs are not zero-knowledge and could reveal the input to the cluster",
 };
 
 function secretInClear(definition: PublicParts, input: object): InvalidField | undefined {

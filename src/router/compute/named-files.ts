@@ -43,7 +43,7 @@ function filled<File extends FileContent>(
   for (const [name, file] of Object.entries(files)) {
     const { sha256, bytes } = ("file_id" in file && contents.get(String(file.file_id))) || file;
     if ((file.sha256 || sha256) !== sha256 || (file.bytes || bytes) !== bytes) {
-      const detail = `${field}.${name} has another sha256 or size than the file with its file_id`;
+      const detail = `the sha256 or size of ${field}.${name} does not match the uploaded file with that file_id`;
       return { ok: false, problem: invalid([{ pointer: `/${field}/${name}`, detail }]) };
     }
     all[name] = { ...file, sha256, bytes };

@@ -51,7 +51,10 @@ export async function runSmallAtOnce<Value>(steps: Steps<Value>, deadline: numbe
 function missingWitness({ circuit, options }: TaskRequest): Contradiction | undefined {
   if (!circuit.witness_only) return undefined;
   if (options.files?.witness !== undefined || options.after?.witness !== undefined) return undefined;
-  return { field: "files.witness", detail: `is missing, and ${circuit.name} has no witness calculator` };
+  return {
+    field: "files.witness",
+    detail: `is required, because ${circuit.name} was registered without a witness calculator`,
+  };
 }
 
 /** Fails if the input contradicts itself, for example if a value is not in the tree that it should be in. */

@@ -48,7 +48,10 @@ TASK_OPTIONS satisfies Record<keyof typeof registeredBody.shape | keyof typeof b
 registeredBody.shape satisfies Record<OptionName, unknown>;
 batchItem.shape satisfies Record<OptionName, unknown>;
 
-const OTHER_CIRCUIT: FieldError = { pointer: "/circuit", detail: "circuit is not the circuit of the path" };
+const OTHER_CIRCUIT: FieldError = {
+  pointer: "/circuit",
+  detail: "circuit in the body does not match the circuit in the URL",
+};
 
 const refused = (problem: Problem): Result<never> => ({ ok: false, problem });
 
@@ -57,8 +60,8 @@ function sealingProblem(circuit: TaskCircuit, value: unknown): Problem | undefin
   const { sealed = null, after = null } = isObject(value) ? value : ({} as Fields);
   if (sealed === null || (circuit.registered && after === null)) return undefined;
   const detail = circuit.registered
-    ? "sealed does not go with after: an envelope cannot name results that do not exist yet, so a copy could be given others"
-    : "sealed is only for registered circuits: the router computes the statement of a built-in one from its input";
+    ? "sealed can't be combined with after, because an envelope can't be bound to results that don't exist yet"
+    : "sealed is only for registered circuits, because the cluster must read a built-in circuit's input to compute its public signals";
   return invalid([{ pointer: "/sealed", detail }]);
 }
 
@@ -69,8 +72,8 @@ function withFitName(submitted: ReceivedTask): ReceivedTask {
   const is_sealed = (value.sealed ?? null) !== null;
   if (!is_sealed && taskName.safeParse(value.name).success) return submitted;
   const rule = is_sealed
-    ? "a sealed task has none"
-    : `it must be text of up to ${NAME_CHARACTERS_MAX} characters`;
+    ? "sealed tasks can't have a name"
+    : `it must be a string of up to ${NAME_CHARACTERS_MAX} characters`;
   if (value.name !== "") warnings.add(`the field name was ignored: ${rule}`);
   return { ...submitted, value: { ...value, name: undefined } };
 }
@@ -133,14 +136,16 @@ function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolea
   const absent = ownFields(circuit).filter((name) => (read[name] ?? null) === null);
   const [name] = Object.entries(ignored).find(([key, given]) => given && nearMiss(key, absent)) ?? [];
   if (name === undefined) return undefined;
-  const detail = `${nearMiss(name, absent)} must be beside the other fields of the circuit`;
+  const detail = `${nearMiss(name, absent)} must be in the same object as the circuit's other inputs`;
   return invalid([{ pointer: isNested ? "" : "/input", detail }]);
 }
 
 function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefined {
   if (deadline === undefined || Date.now() + delay_ms < deadline) return undefined;
   const detail =
-    delay_ms > 0 ? "deadline must be later than the end of delay_ms" : "deadline must be in the future";
+    delay_ms > 0
+      ? "deadline must be later than the start time that delay_ms sets"
+      : "deadline must be in the future";
   return { pointer: "/deadline", detail };
 }
 
@@ -152,7 +157,10 @@ function dependencyError({ registered }: TaskCircuit, { after, files }: Options)
   if (after === undefined || files === undefined) return undefined;
   const twice = Object.keys(after).find((name) => Object.hasOwn(files, name));
   if (twice === undefined) return undefined;
-  return { pointer: `/after/${twice}`, detail: `after.${twice} has the name of one of the files` };
+  return {
+    pointer: `/after/${twice}`,
+    detail: `after.${twice} has the same name as an entry in files; rename one of them`,
+  };
 }
 
 function errorsOf(result: Result<unknown>, pointer = ""): readonly FieldError[] {

@@ -29,10 +29,15 @@ export function unauthorized(detail: string, challenge = ', error="invalid_token
 
 export const UNCONFIRMED = problem(
   "no-leader",
-  "the tokens cannot be checked, because no majority of the replicas answers; nothing was accepted. The operator in TROIKA_TOKENS can still read the status, and make stale reads",
+  "the token cannot be checked, because the cluster has no quorum; nothing was changed. An operator token from TROIKA_TOKENS can still read the status and make stale reads",
   { retry_after_ms: 1_000 },
 );
-const NOT_VALID = unauthorized("the token is not valid for this deployment");
+const NOT_VALID = unauthorized(
+  "the token is not valid for this cluster; check that it is complete, and that it was created for this cluster",
+);
+const UNEXPANDED = unauthorized(
+  "the token is not valid, and looks like an unexpanded variable; in a shell, use double quotes instead of single quotes",
+);
 
 type Lookup =
   | { readonly type: "valid"; readonly secret: TokenSecret; readonly is_stored: boolean }
@@ -50,15 +55,26 @@ export async function variableTokens({
   return currentTokens === undefined ? tokens : currentTokens();
 }
 
+const HEADER_HINT = "send the header Authorization: Bearer TOKEN";
+
+/** Explains a malformed Authorization header without quoting it. */
+function headerMistake(header: string): string {
+  if (/^(Bearer)? *$/i.test(header))
+    return "the token is empty; if it comes from an environment variable, check that the variable is set";
+  if (!/^Bearer /i.test(header))
+    return "the Authorization header must start with Bearer, followed by a space and the token";
+  return "the token is not valid, because it is too long or contains spaces or non-ASCII characters";
+}
+
 async function hashesOf(request: Request): Promise<Result<Hashes>> {
   const header = request.headers.get("authorization");
   if (header === null) {
-    const detail =
-      "this route needs a token; send it in the header Authorization: Bearer …, or set TROIKA_TOKEN for a pool";
-    return { ok: false, problem: unauthorized(detail, "") };
+    const missing = unauthorized("this cluster requires a token, but none was sent", "");
+    return { ok: false, problem: { ...missing, http_hint: HEADER_HINT } };
   }
   const [, token] = /^Bearer +([\x21-\x7e]{1,512}) *$/i.exec(header) ?? [];
-  if (token === undefined) return { ok: false, problem: NOT_VALID };
+  if (token === undefined)
+    return { ok: false, problem: { ...unauthorized(headerMistake(header)), http_hint: HEADER_HINT } };
   return {
     ok: true,
     value: [await sha256Hex(hashedText(token, false)), await sha256Hex(hashedText(token, true))],
@@ -83,7 +99,7 @@ function inVariable(hashes: Hashes, entries: readonly TokenEntry[]): Lookup {
     if (entry === undefined) continue;
     if (hasNewerRights(entry) === (form === 1)) return verdictOf(secretOf(entry), false);
     // The command `token` of an older release drops the newer fields of all entries. That must not widen a token's rights.
-    const detail = `the field circuits or backup of the token ${entry.name} was added or removed after its creation; create the token again with troika token`;
+    const detail = `the circuits or backup field of the token ${entry.name} was added or removed after it was created; recreate it with \`troika token\``;
     return { type: "refused", problem: unauthorized(detail) };
   }
   return { type: "unknown" };
@@ -213,7 +229,11 @@ export async function authenticate(
   const token = new TokenCheck(hashes.value, configuration, questions);
   // Each call that needs a quorum is checked again.
   const checked = await token.check(({ is_stored }) => reads || !is_stored);
-  if (!checked.ok) return checked;
+  if (!checked.ok) {
+    const isUnexpanded =
+      checked.problem === NOT_VALID && /^Bearer +[$%]/i.test(request.headers.get("authorization") ?? "");
+    return isUnexpanded ? { ok: false, problem: UNEXPANDED } : checked;
+  }
   const { secret, is_stored } = checked.value;
   const identity = {
     token: secret.name,

@@ -50,14 +50,14 @@ export function circuitProblem(circuit: string, caller: Caller | undefined): Pro
 }
 
 export function limitProblem(
-  { method, path, limit = "refused" }: Route,
+  { path, limit = "refused" }: Route,
   { circuit = "" }: Readonly<Record<string, string>>,
   caller: Caller | undefined,
   role: Role | undefined,
 ): Problem | undefined {
   const isMonitoring = path === "/metrics";
   if (limit === "totals" && caller?.separate && !(isMonitoring && role === "viewer")) {
-    const detail = `${method} ${path} covers all tenants, so with TENANTS=separate it needs a token with the role ${isMonitoring ? "viewer or " : ""}operator`;
+    const detail = `this request covers all tenants, so with TENANTS=separate it requires the ${isMonitoring ? "viewer or " : ""}operator role`;
     return problem("role-not-allowed", detail);
   }
   if (caller?.circuits === undefined) return undefined;
@@ -65,15 +65,15 @@ export function limitProblem(
   if (limit !== "refused" && limit !== "totals") return undefined;
   return problem(
     "circuit-not-allowed",
-    `${method} ${path} needs a token for all circuits; ${limitOf(caller)}`,
+    `this request needs a token for all circuits, but ${limitOf(caller)}`,
   );
 }
 
 export function roleProblem(
-  { method, path, access }: Pick<Route, "method" | "path" | "access">,
+  { access }: Pick<Route, "access">,
   { token, role }: Identity,
 ): Problem | undefined {
   if (mayCall(access, role)) return undefined;
-  const detail = `${method} ${path} needs a token with the role ${rolesFor(access)}; the token ${token} has the role ${role}`;
+  const detail = `the token ${token} has the ${role} role, but this request requires the ${rolesFor(access)} role`;
   return problem("role-not-allowed", detail);
 }

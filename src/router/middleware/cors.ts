@@ -50,6 +50,6 @@ export function originProblem(
 ): Problem | undefined {
   if (request.method === "GET" || request.method === "HEAD") return undefined;
   if (pageOf(request, configuration) !== "foreign") return undefined;
-  const detail = `web pages from ${request.headers.get("origin")} may not change data: no tokens are configured, so only pages from this machine may; set TROIKA_TOKENS to allow others`;
+  const detail = `web pages from ${request.headers.get("origin")} can't change data, because a cluster without tokens trusts only pages from its own machine; set TROIKA_TOKENS to allow others`;
   return problem("origin-not-allowed", detail);
 }

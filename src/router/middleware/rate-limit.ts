@@ -94,6 +94,6 @@ export function rateProblem(
   const limit = limitOf(configuration, request);
   const retry_after_ms = limit?.take(`${kind} ${name}`, Date.now()) ?? 0;
   if (retry_after_ms === 0) return undefined;
-  const detail = `too many requests ${kind === "token" ? "with this token" : "from this address"}; the request had no effect, so wait and send it again`;
+  const detail = `too many requests ${kind === "token" ? "with this token" : "from this address"}; the request had no effect, so try again shortly`;
   return problem("rate-limited", detail, { retry_after_ms });
 }

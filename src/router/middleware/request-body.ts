@@ -1,6 +1,8 @@
 /** Reads request bodies. Every body has a size limit. JSON is parsed regardless of the content type. */
+
 import { decodeText, encodingOf, parseJsonText } from "../../api/json-file.ts";
 import { type Problem, problem, type Result } from "../../api/problem.ts";
+import { bodyMistake } from "../common-mistakes.ts";
 
 const MIB = 1_048_576;
 /** The limit for a batch of tasks, or a proof. */
@@ -94,9 +96,8 @@ function parse(received: Uint8Array, limit: number): Result<JsonBody> {
     if (bytes.byteLength > limit) return tooLarge(limit);
     return { ok: true, value: { value: parseJsonText(text), text, bytes } };
   } catch (error) {
-    return invalidBody(
-      `the body is not valid JSON: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    const cause = error instanceof Error ? error.message : String(error);
+    return invalidBody(`the body is not valid JSON: ${bodyMistake(received) ?? cause}`);
   }
 }
 

@@ -69,7 +69,7 @@ async function findTasks(context: RequestContext, request: Bulk): Promise<Result
     }
     if (cursor === undefined || (!countsAll && (found.size === BULK_TASKS_MAX || Date.now() >= until))) break;
     if (Date.now() >= until) {
-      const detail = `there are too many tasks to count the matches in one request, and no task was changed; send "cursor":"${FIRST_CURSOR}", and go on with the next_cursor of each response`;
+      const detail = `there are too many tasks to count the matches in one request, so no task was changed; send "cursor":"${FIRST_CURSOR}", and continue with each response's next_cursor`;
       return { ok: false, problem: problem("too-large", detail) };
     }
     await nextTurn(countsAll ? 0 : Math.min(Date.now() - began, PAUSE_MS_MAX));
@@ -105,7 +105,7 @@ async function changeTasks(
 /** A 503 promises that the request had no effect, so a partial change needs another code. */
 function interrupted(failure: Problem, changed: number): Problem {
   if (changed === 0) return failure;
-  const detail = `${changed} tasks were changed, then the request failed: ${failure.detail}; repeat it to change the others`;
+  const detail = `${changed} tasks were changed before the request failed: ${failure.detail}; send it again to change the rest`;
   return problem("commit-outcome-unknown", detail, { extra: { changed } });
 }
 

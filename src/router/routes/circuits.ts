@@ -132,7 +132,7 @@ export const circuitRoutes: readonly Route[] = [
       if (!read.ok) return read.problem;
       const { result: circuit } = read.value;
       if (circuit !== null) return json(context, 200, renderRegistered(circuit), readHeaders(read.value));
-      const detail = `there is no circuit ${name}; GET /api/v1/circuits lists the available circuits`;
+      const detail = `there is no circuit ${name}`;
       return problem("circuit-unknown", detail);
     },
   }),
@@ -177,7 +177,7 @@ export const circuitRoutes: readonly Route[] = [
       if (isReservedName(name))
         return problem(
           "circuit-exists",
-          `the name ${name} has a meaning in Troika itself: choose another name`,
+          `${name} is ${circuitsOf(context.configuration).has(name) ? "a built-in circuit" : "a reserved name"}; choose another name, such as ${name}-v1`,
         );
       const computed = await statements.run(checkInSteps(definition), Date.now() + KEY_CHECK_MS_MAX);
       if (computed.type === "too-busy") return tooBusy("computations");
@@ -200,6 +200,12 @@ export const circuitRoutes: readonly Route[] = [
         const read = await context.cluster.read({ type: "circuit", name }, "linearizable");
         if (!read.ok) return read.problem;
         const before = read.value.result?.definition as typeof definition | undefined;
+        const changed = before && changedParts(before, definition);
+        if (changed?.length && !read.value.result?.retired)
+          return problem(
+            "circuit-exists",
+            `circuit ${name} already exists with a different ${new Intl.ListFormat("en").format(changed)}; a registered circuit can't change, so use a new name`,
+          );
         if (before !== undefined && immutablePart(before) === immutablePart(definition))
           put = await propose(context, { ...command, revives: true }, "circuit-put");
         if (!put.ok && put.problem.code === "upgrade-pending")
@@ -227,7 +233,7 @@ export const circuitRoutes: readonly Route[] = [
       if (circuitsOf(context.configuration).has(valid.value))
         return problem(
           "circuit-unknown",
-          `${valid.value} is built in, and only registered circuits can be retired: pause it instead`,
+          `${valid.value} is a built-in circuit, so it can't be retired; pause it instead`,
         );
       const retired = await propose(context, { type: "retire-circuit", name: valid.value }, "done");
       return retired.ok ? NO_CONTENT : retired.problem;
@@ -265,13 +271,16 @@ export const circuitRoutes: readonly Route[] = [
       const circuit = await circuitNamed(context, name);
       if (!circuit.ok) return circuit.problem;
       if (public_inputs === undefined && circuit.value.signal_count > 0)
-        return invalid([{ pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" }]);
+        return invalid([{ pointer: "/public_inputs", detail: "public_inputs is missing" }]);
       if (!isVerified(circuit.value.circuit_type))
-        return problem("invalid-request", `Troika cannot verify proofs of ${name}: its system is external`);
+        return problem(
+          "invalid-request",
+          `Troika cannot verify proofs of ${name}, because it is an external circuit`,
+        );
       if (hasResultFile(circuit.value.circuit_type))
         return problem(
           "invalid-request",
-          `proofs of ${name} are files, which are verified only when they complete a task`,
+          `proofs of ${name} are files, which Troika verifies only when a worker delivers them for a task`,
         );
       const signals = { given: public_inputs, expected: { public_inputs: public_inputs ?? [] } };
       const limits = { limiter: proofChecks, cluster: context.cluster };

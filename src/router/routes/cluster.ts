@@ -78,7 +78,7 @@ async function observeFound<What extends keyof Observations>(
     if (view.ok) return view;
     failure = view.problem;
   }
-  return { ok: false, problem: failure ?? problem("no-leader", "no replica answers") };
+  return { ok: false, problem: failure ?? problem("no-leader", "no replica is responding") };
 }
 
 /** An idle replica calls itself healthy, because it does not notice that the others have failed. The router's probe does. */
@@ -86,7 +86,10 @@ async function clusterHealth(cluster: Cluster): Promise<Result<Observations["hea
   const found = await cluster.leadership();
   const view = await observeFound(cluster, found, "health");
   if (!view.ok || found?.minority !== true || view.value.raft.asleep !== true) return view;
-  return { ok: true, value: { ...view.value, status: "unhealthy", reason: "no majority can be reached" } };
+  return {
+    ok: true,
+    value: { ...view.value, status: "unhealthy", reason: "a quorum of replicas cannot be reached" },
+  };
 }
 
 export function unknownReplica({ names }: Pick<Cluster, "names">, name: string): Problem {
@@ -113,9 +116,9 @@ const ready = createRoute({
       return json(context, 200, { ready: true, leader: found.name, term: found.term });
     const reason =
       found?.leads === true
-        ? `${found.name} is the leader, but a majority of the replicas does not confirm its log entries`
+        ? `${found.name} is the leader, but cannot replicate its log to a quorum`
         : ((await absenceOf(context.cluster, found)) ?? "there is no leader");
-    return problem("no-leader", `the cluster accepts no writes: ${reason}`, { extra: { ready: false } });
+    return problem("no-leader", `the cluster cannot accept writes: ${reason}`, { extra: { ready: false } });
   },
 });
 
@@ -232,7 +235,7 @@ export const clusterRoutes: readonly Route[] = [
       if (context.replica !== undefined) return view.problem;
       return jsonWithoutId(503, {
         status: "unhealthy",
-        reason: `no replica answers: ${view.problem.detail}`,
+        reason: `no replica is responding: ${view.problem.detail}`,
       });
     },
   }),

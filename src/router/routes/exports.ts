@@ -65,7 +65,7 @@ class Import {
     if (item.value.type === "export") this.export_id ??= item.value.export_id;
     if (this.export_id === undefined) {
       const detail =
-        "the body does not begin with the first line of an export: send a complete export, or set export_id and from_line for a part of one";
+        "the body does not start with an export's header line: send a complete export, or set export_id and from_line to send part of one";
       return problem("invalid-request", detail);
     }
     if (this.#pending.length === 0) this.#first = this.#line;

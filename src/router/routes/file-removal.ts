@@ -31,8 +31,8 @@ function inUse({ file_id, task_count, tasks, circuits }: FileView): Problem {
     ...circuits.slice(0, NAMED_CIRCUITS_MAX).map((name) => `circuit ${name}`),
     ...unnamed(circuits.length - NAMED_CIRCUITS_MAX, "circuit", circuits),
   ];
-  const remedy = "it goes when its tasks are deleted and its circuits are retired";
-  const detail = `file ${file_id} is used by ${users.join(", ") || "a task of another token"}: ${remedy}`;
+  const remedy = "it will be removed automatically once its tasks are deleted and its circuits are retired";
+  const detail = `file ${file_id} is used by ${users.join(", ") || "another token's task"}; ${remedy}`;
   return problem("file-in-use", detail, { extra: { task_count, tasks, circuits } });
 }
 
@@ -59,7 +59,8 @@ export const fileRemovalRoutes: readonly Route[] = [
       );
       if (!read.ok) return read.problem;
       const { result } = read.value;
-      if (!result) return problem("version-unknown", "a replica with older code cannot list files");
+      if (!result)
+        return problem("version-unknown", "the replica runs an older release, which cannot list files");
       const page = withoutUndefined({ items: result.items.map(rendered), next_cursor: result.next_cursor });
       return json(context, 200, page, readHeaders(read.value));
     },

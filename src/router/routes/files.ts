@@ -75,7 +75,10 @@ export async function stored<Value>(context: RequestContext, work: Promise<Value
     if (error instanceof SlowClient)
       return { ok: false, problem: problem("upload-too-slow", `${message}: send the part again`) };
     if (error instanceof StoreFull)
-      return { ok: false, problem: problem("file-limit", `${message}: make room, and repeat the upload`) };
+      return {
+        ok: false,
+        problem: problem("file-limit", `${message}: free up disk space, and retry the upload`),
+      };
     const { request_id } = context;
     if (!context.request.signal.aborted)
       log({ level: "error", replica: "router", request_id, message: "file store failed", error: message });
@@ -142,9 +145,13 @@ function rangeOf({ headers }: Request, bytes: number, etag: string): ByteRange |
   if (bounded && Number(to) < Number(from)) return undefined;
   const offset = from === "" ? Math.max(bytes - Number(to), 0) : Number(from);
   if (offset < bytes) return { offset, length: (bounded ? Math.min(Number(to) + 1, bytes) : bytes) - offset };
-  return problem("range-not-satisfiable", `the file has ${byteCount(bytes)}`, {
-    headers: { "content-range": `bytes */${bytes}` },
-  });
+  return problem(
+    "range-not-satisfiable",
+    `the requested range is outside the file, which is ${byteCount(bytes)} long`,
+    {
+      headers: { "content-range": `bytes */${bytes}` },
+    },
+  );
 }
 
 export const fileRoutes: readonly Route[] = [
@@ -166,7 +173,7 @@ export const fileRoutes: readonly Route[] = [
       const store = await storeOf(context);
       if (!store.ok) return store.problem;
       if (body.bytes > FILE_BYTES_MAX)
-        return problem("too-large", `a file can have at most ${FILE_BYTES_MAX} bytes`);
+        return problem("too-large", `the file is larger than the limit of ${FILE_BYTES_MAX} bytes`);
       const key = await clientKey(context, "POST /api/v1/files", received.bytes);
       if (!key.ok) return key.problem;
       const known = await openFile(context, body, withoutUndefined({ client_key: key.value }));
@@ -207,21 +214,18 @@ export const fileRoutes: readonly Route[] = [
       const { store, file } = found.value;
       const part = Number(n);
       if (!/^\d+$/.test(n) || part >= file.parts.length)
-        return problem("invalid-request", `the file has ${file.parts.length} parts, numbered from 0`);
-      if (file.state === "complete")
         return problem(
-          "file-complete",
-          `file ${file_id} is complete and needs no more parts: go on to /complete`,
+          "invalid-request",
+          `there is no such part: the file has ${file.parts.length} parts, numbered from 0`,
         );
+      if (file.state === "complete")
+        return problem("file-complete", `file ${file_id} is already fully uploaded; continue with /complete`);
       const { body, headers } = context.request;
       const bytes = partLength(file, part);
       const ticket = context.configuration.launcher_secret && store.putHeld && headers.get(HELD_PART_HEADER);
       const announced = ticket ? Number.parseInt(ticket, 10) : headers.get("content-length");
       if (!(ticket || body) || Number(announced ?? bytes) !== bytes)
-        return problem(
-          "invalid-request",
-          `part ${part} must have ${byteCount(bytes)}, not ${announced ?? 0}`,
-        );
+        return problem("invalid-request", `part ${part} must be ${byteCount(bytes)}, not ${announced ?? 0}`);
       const tag = newNonce();
       const key = partKey(file_id, part, tag);
       const held = ticket ? store.putHeld?.(key, ticket) : undefined;
@@ -263,9 +267,13 @@ export const fileRoutes: readonly Route[] = [
       if (file.state === "complete") return answer(true, bytes);
       const missing = missingOf(file);
       if (missing.length > 0)
-        return problem("file-incomplete", `${missing.length} of ${parts.length} parts are missing`, {
-          extra: { missing },
-        });
+        return problem(
+          "file-incomplete",
+          `${missing.length} of ${parts.length} parts are missing; upload them before completing the file`,
+          {
+            extra: { missing },
+          },
+        );
       const step = await stored(context, checkStep(store, file));
       if (!step.ok) return step.problem;
       const result = step.value;
@@ -277,7 +285,7 @@ export const fileRoutes: readonly Route[] = [
       await stored(context, store.delete(parts.map((tag, part) => partKey(file_id, part, tag))));
       return problem(
         "hash-mismatch",
-        "the stored parts do not have the announced SHA-256: upload all of them again",
+        "the uploaded data does not match the declared SHA-256: check the hash, and upload all parts again",
       );
     },
   }),

@@ -88,7 +88,7 @@ export const graphRoutes: readonly Route[] = [
       if (result) return jsonWithoutId(200, result);
       return problem(
         "task-not-found",
-        `there is no completed task ${task_id} whose result this token may read`,
+        `task ${task_id} doesn't exist, hasn't completed, or isn't visible to this token`,
       );
     },
   }),

@@ -17,7 +17,7 @@ import {
   release,
   reportRepairs,
 } from "../../api/workers.ts";
-import { missesStatement } from "../../proofs/expected.ts";
+import type { Rejection } from "../../proofs/malformed.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { otherProgramIn } from "../../proofs/systems/sp1-compressed/other-program.ts";
 import { type LeaseStanding, newNonce } from "../../protocol/rpc.ts";
@@ -72,7 +72,10 @@ function nextPull(next: CompletionRequest["next"]): Pick<CompleteLease, "next"> 
 /** The router refuses a malformed id, because the state machine would store its refusal together with an id of any length. */
 function checkLeaseId(lease_id: string): Problem | undefined {
   if (LEASE_ID.test(lease_id)) return undefined;
-  return problem("lease-unknown", "the path has no valid lease id; use the lease_id that came with the task");
+  return problem(
+    "lease-unknown",
+    "the lease ID in the URL is invalid; use the lease_id that came with the task",
+  );
 }
 
 /** The problem has the `founding_id`, because a cluster that was bootstrapped again for a restore may yet import the lease. */
@@ -92,13 +95,13 @@ type Verification =
         "proof" | "proof_digest" | "public_inputs" | "public_values" | "verified_ms"
       >;
     }
-  | { readonly type: "invalid"; readonly reason: string }
+  | ({ readonly type: "invalid" } & Rejection)
   | { readonly type: "problem"; readonly problem: Problem };
 
 /** The definition of a retired circuit is deleted when its last task has ended. */
 function unverifiable({ task_id, circuit }: Lease, failure: Problem): Problem {
   if (failure.code === "circuit-retired")
-    return problem("lease-superseded", `task ${task_id} has ended and accepts no more proofs`);
+    return problem("lease-superseded", `task ${task_id} has already finished, and no longer accepts proofs`);
   if (failure.code !== "circuit-unknown") return failure;
   const detail = `this version of the router cannot verify proofs of the circuit ${circuit}`;
   return problem("not-available", detail);
@@ -116,14 +119,14 @@ async function verifyFor(
   const isEmpty = Array.isArray(signals) && signals.length === 0;
   const public_inputs = isEmpty && circuit.signal_count === 0 ? undefined : signals;
   if (public_inputs === undefined && circuit.signal_count > 0) {
-    const error = { pointer: "/public_inputs", detail: "public_inputs is missing: it must be given" };
+    const error = { pointer: "/public_inputs", detail: "public_inputs is missing" };
     return { type: "problem", problem: invalid([error]) };
   }
   const began = Date.now();
   if (hasResultFile(circuit.circuit_type) && isVerified(circuit.circuit_type)) {
     const verdict = await verifyProofFile(context, circuit, proof, task);
     if (!verdict.ok) return { type: "problem", problem: verdict.problem };
-    if (!verdict.value.valid) return { type: "invalid", reason: verdict.value.reason };
+    if (!verdict.value.valid) return { type: "invalid", ...verdict.value };
     const { valid: _, proof: file, ...output } = verdict.value;
     const proof_digest = await sha256Hex(canonicalJson(file));
     const verified_ms = wholeMs(Date.now() - began);
@@ -136,7 +139,7 @@ async function verifyFor(
   const verified_ms = wholeMs(Date.now() - began);
   if (verified.type === "too-busy") return { type: "problem", problem: tooBusy("proof verifications") };
   const verdict = verified.value;
-  if (!verdict.valid) return { type: "invalid", reason: verdict.reason };
+  if (!verdict.valid) return { type: "invalid", ...verdict };
   if (!isVerified(circuit.circuit_type))
     return {
       type: "valid",
@@ -213,15 +216,15 @@ export const leaseRoutes: readonly Route[] = [
         task.status !== "failed" &&
         endedStatuses.has(task.status)
       ) {
-        const detail = `task ${task.task_id} is already ${task.status} and accepts no more proofs`;
+        const detail = `task ${task.task_id} is already ${task.status}, and no longer accepts proofs`;
         return problem("lease-superseded", detail);
       }
       const verified = await verifyFor(context, task, { proof, public_inputs });
       if (verified.type === "problem") return verified.problem;
       if (verified.type === "invalid" && !accepted) {
         // This counts as a failed attempt if the lease is current. No repair makes a task's expectation true.
-        const { reason } = verified;
-        const wait = !missesStatement(reason) && {
+        const { reason, mismatch } = verified;
+        const wait = !mismatch && {
           fault_wait_ms: context.configuration.machine_fault_wait_ms,
         };
         const rejection = {

@@ -56,7 +56,7 @@ async function finalize(context: RequestContext): Promise<HandlerResult> {
   if (!health.ok) return health.problem;
   const { node_id, rules } = health.value.raft;
   if (rules === undefined)
-    return problem("upgrade-pending", `${node_id} runs an older release: upgrade it, and repeat this`);
+    return problem("upgrade-pending", `${node_id} runs an older release: upgrade it, and try again`);
   return changeCluster(context, 200, { change: "finalize" });
 }
 

@@ -34,7 +34,9 @@ async function bytesOf(context: RequestContext, { store, file }: Found): Promise
   if (bytesToHex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes))) === file.sha256) return bytes;
   // Otherwise the prover's next upload would get this file again. A file that a task uses is not deleted.
   await propose(context, { type: "delete-file", file_id: file.file_id }, "done");
-  throw new Error(`it has other bytes for file ${file.file_id} than were uploaded: upload the file again`);
+  throw new Error(
+    `the stored content of file ${file.file_id} differs from what was uploaded: upload the file again`,
+  );
 }
 
 /** Only a verdict counts against the attempt. After a problem, the prover sends its completion again. */
@@ -47,14 +49,14 @@ export async function verifyProofFile(
   const { file_id } = Object(proof);
   const refused = (reason: string) => ({ ok: true, value: { valid: false, reason } }) as const;
   if (typeof file_id !== "string" || file_id.length > 128)
-    return refused("the proof must be {file_id} of an uploaded file");
+    return refused("the proof must be a reference to an uploaded file: {file_id}");
   const found = await findFile(context, file_id, "upload");
   if (!found.ok) return found;
   const { state, bytes } = found.value.file;
   if (state !== "complete")
-    return { ok: false, problem: problem("file-not-found", `file ${file_id} is not complete`) };
+    return { ok: false, problem: problem("file-not-found", `the upload of file ${file_id} is not complete`) };
   if (bytes > PROOF_BYTES_MAX)
-    return refused(`the file has ${bytes} bytes, and a proof at most ${PROOF_BYTES_MAX}`);
+    return refused(`the file is ${bytes} bytes, but the limit for a proof is ${PROOF_BYTES_MAX}`);
 
   const verifying = places.run<Result<ProofVerdict>>(async () => {
     const read = await stored(context, bytesOf(context, found.value));

@@ -33,7 +33,10 @@ async function readRestore(context: RequestContext, query: RestoreQuery): Promis
   if (!read.ok) return read;
   const { result } = read.value;
   if (result?.files) return { ok: true, value: result };
-  return { ok: false, problem: problem("version-unknown", "a replica with older code cannot restore files") };
+  return {
+    ok: false,
+    problem: problem("version-unknown", "the replica runs an older release, which cannot restore files"),
+  };
 }
 
 interface Part extends Omit<BackupObject, "name" | "is_recorded"> {
@@ -69,14 +72,17 @@ async function restoreParts(
   // The command line of release 0.7.0 sends no hash of the file, and expects this refusal after the import.
   const repairs = parts.every(({ file_sha256 }) => file_sha256 !== undefined);
   if (export_id !== undefined && !accepts_import && !(is_imported && repairs))
-    return failure("group-not-empty", "the cluster has other data than this export");
+    return failure(
+      "group-not-empty",
+      "the cluster already contains data that is not from this export; restore into a new cluster",
+    );
   const objects: BackupObject[] = [];
   for (const part of parts) {
     const file = files.find(({ file_id }) => file_id === part.file_id);
     if (file !== undefined && repairs && !matches(file, part))
       return failure(
         "hash-mismatch",
-        `the cluster's file ${file.file_id} has other content than the backup's`,
+        `file ${file.file_id} has different content in the cluster and in the backup`,
       );
     const is_recorded = file !== undefined && repairs;
     if (is_recorded || (export_id !== undefined && accepts_import))
@@ -88,9 +94,12 @@ async function restoreParts(
   for (const name of parts.map(nameOf)) {
     const outcome = put.value.get(name) ?? "unneeded";
     if (outcome === "occupied")
-      return failure("hash-mismatch", `the store has other bytes in files/${name}: move that object away`);
+      return failure(
+        "hash-mismatch",
+        `the file store already has different content at files/${name}: move that object elsewhere, and try again`,
+      );
     if (outcome === "damaged")
-      return failure("hash-mismatch", `the bytes of files/${name} do not have the announced SHA-256`);
+      return failure("hash-mismatch", `the content of files/${name} does not match the declared SHA-256`);
     outcomes.push(outcome);
   }
   // A host may have been added while the parts were arriving. From now on, their objects keep further hosts out.
@@ -133,7 +142,10 @@ export const restoredFileRoutes: readonly Route[] = [
     problems: RESTORE_PROBLEMS,
     handle: async (context, { params: { file_id, part }, query: { export_id, sha256, file_sha256 } }) => {
       if (!fileId.safeParse(file_id).success || !partName.safeParse(part).success)
-        return problem("invalid-request", "the path must name a part as the backup's folder files does");
+        return problem(
+          "invalid-request",
+          "the URL must end with a file ID and a part name, as in the backup's files directory",
+        );
       if ((export_id ?? file_sha256) === undefined)
         return problem("invalid-request", "the request needs export_id or file_sha256");
       const { body, headers } = context.request;

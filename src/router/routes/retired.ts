@@ -33,11 +33,14 @@ export const retiredRoutes: readonly Route[] = [
       const { configuration, params, retired } = context;
       const { cluster_id = "" } = params;
       if (!CLUSTER_ID.test(cluster_id))
-        return problem("invalid-request", "a cluster id has 1 to 64 letters, digits, hyphens or underscores");
+        return problem(
+          "invalid-request",
+          "a cluster ID must be 1 to 64 letters, digits, hyphens or underscores",
+        );
       if (cluster_id === configuration.cluster_id)
         return problem(
           "invalid-request",
-          `${cluster_id} is the configured CLUSTER_ID: only an earlier cluster can be erased`,
+          `${cluster_id} is the current CLUSTER_ID, and only an earlier cluster can be erased`,
         );
       // The set grows by the members that the replicas know.
       const names = new Set(replicaNames({ ...configuration, replicas: 3 }));
@@ -55,7 +58,7 @@ export const retiredRoutes: readonly Route[] = [
       } catch (error) {
         return problem(
           "replica-unreachable",
-          `${cluster_id} is not erased yet; repeat the request: ${String(error)}`,
+          `${cluster_id} is not fully erased yet (${String(error)}); try again`,
         );
       }
       const erased = found.flatMap(({ node_id, bytes }) => (bytes > 0 ? { node_id, bytes } : []));

@@ -200,9 +200,9 @@ function warnOfDeadline({ warnings }: RequestContext, submitted: readonly Submit
   for (const { cached, earlier_deadline } of submitted) {
     if (earlier_deadline === undefined) continue;
     const at = new Date(earlier_deadline).toISOString();
-    const whose = cached ? "a task with the same content exists, and" : "a parent";
+    const whose = cached ? "an existing task with the same content" : "a parent task";
     warnings.add(
-      `${whose} keeps its deadline of ${at}, which is earlier than this submission asks for. If it expires, the tasks after it fail: a retry then removes that deadline`,
+      `${whose} keeps its deadline of ${at}, which is earlier than you requested. If it expires, the tasks that depend on it will fail; retrying it then removes the deadline`,
     );
   }
 }

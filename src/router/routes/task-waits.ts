@@ -53,7 +53,10 @@ export const taskWaitRoutes: readonly Route[] = [
       if (!read.ok) return read.problem;
       // A replica with older code has no result for this query.
       if (read.value.result === undefined)
-        return problem("version-unknown", "the replica runs older code: wait for one task at a time");
+        return problem(
+          "version-unknown",
+          "the replica runs an older release, which can wait for only one task at a time",
+        );
       const { ended, not_found, more } = read.value.result;
       return json(context, 200, { ended: ended.map(renderTask), not_found, more }, readHeaders(read.value));
     },

@@ -62,7 +62,7 @@ async function calldata(context: RequestContext, answer: Answer<TaskView>): Prom
       ? protocolNamed(protocol)?.calldata(proof as Fields, public_inputs)
       : undefined;
   if (body === undefined) {
-    const detail = `file=calldata needs a verifying key on BN254, and the circuit ${circuit} has none: use file=proof`;
+    const detail = `calldata is available only for circuits with a BN254 verifying key, which ${circuit} doesn't have; download the proof instead`;
     return problem("invalid-request", detail);
   }
   const headers = {
@@ -152,7 +152,7 @@ export const taskRoutes: readonly Route[] = [
       if (!read.ok) return read.problem;
       const { task_id, status, proof, public_inputs, circuit } = read.value.result;
       if (proof === undefined)
-        return problem("proof-not-found", `task ${task_id} is ${status} and has no proof`);
+        return problem("proof-not-found", `task ${task_id} has no proof, because its status is ${status}`);
       if (file === "calldata") return calldata(context, read.value);
       const found = file === "verification_key" ? await circuitNamed(context, circuit) : undefined;
       const verification_key = found?.ok ? found.value.verifying_key : undefined;

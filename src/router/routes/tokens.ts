@@ -105,7 +105,7 @@ async function survivorsOfRotation(context: RequestContext, named: Named): Promi
     context,
     named.found.filter(({ hosts }) => hosts.length > 0),
   );
-  const reason = "it has a secret that this rotation did not end, so rotate again with a new secret";
+  const reason = "it has a secret that this rotation did not revoke, so rotate again with a new secret";
   const hosts = new Set(missed.flatMap((one) => one.hosts));
   return [...named.may_survive_on, ...Array.from(hosts, (host) => ({ host, reason }))];
 }

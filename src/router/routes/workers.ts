@@ -34,10 +34,10 @@ import { outcomeOf, propose, readHeaders, refusal } from "./requests.ts";
 const HEARTBEATS_PER_LEASE = 3;
 
 function reasonLeftOut(vk_hash: string | undefined, circuit: Result<TaskCircuit> | undefined): string {
-  if (vk_hash) return `its vk_hash is wrong; the cluster's is ${vk_hash}`;
+  if (vk_hash) return `the worker's vk_hash differs from the cluster's, which is ${vk_hash}`;
   if (circuit?.ok === false && circuit.problem.code !== "circuit-unknown") return circuit.problem.detail;
   const capability = circuit?.ok && circuit.value.capability;
-  return capability ? `the worker's capabilities lack "${capability}"` : "there is no such circuit";
+  return capability ? `the worker's capabilities don't include "${capability}"` : "there is no such circuit";
 }
 
 export const workerRoutes: readonly Route[] = [
@@ -87,7 +87,7 @@ export const workerRoutes: readonly Route[] = [
       for (const name of leftOut)
         context.warnings.add(
           circuitProblem(name, context.caller)?.detail ??
-            `the worker receives no tasks of the circuit ${name}: ${reasonLeftOut(keyOf(name), unfit.get(name))}`,
+            `the worker won't receive tasks for the circuit ${name}: ${reasonLeftOut(keyOf(name), unfit.get(name))}`,
         );
       const traits = [...capabilities, ...recipients];
       const able = traits.length === 0 ? {} : { capabilities: traits };
@@ -226,7 +226,7 @@ export const workerRoutes: readonly Route[] = [
     handle: async ({ request, cluster }, { params: { worker_id }, query: { boot_id } }) => {
       if (request.headers.get("upgrade")?.toLowerCase() !== "websocket") {
         const detail =
-          "this route accepts only WebSocket connections; without WebSockets, use pull with the field wait";
+          "this route accepts only WebSocket connections; to long-poll instead, set wait in a pull request";
         return problem("upgrade-required", detail, { headers: { upgrade: "websocket" } });
       }
       const opened = await cluster.hints({ worker_id, boot_id });

@@ -13,7 +13,7 @@ import { giveBackIfHalted } from "./prefetching.ts";
 
 /** The limit for circuits that take tasks or have open ones. */
 export const CIRCUITS_MAX = 1_000;
-export const TOO_MANY_CIRCUITS = `${CIRCUITS_MAX} circuits are registered or have open tasks, and no more are allowed: retire one that is not needed`;
+export const TOO_MANY_CIRCUITS = `the cluster has reached its limit of ${CIRCUITS_MAX} active circuits: retire one that you no longer need`;
 /** This limit includes retired circuits, because each of them keeps about 500 bytes of memory forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
@@ -26,14 +26,11 @@ export function putCircuit(state: State, { circuit, definition, files, revives, 
     before?.retired &&
     !(can_revive && revives && before.vk_hash === circuit.vk_hash && circuits.definition(name))
   ) {
-    const meaning = can_revive ? "cannot get another definition" : "is never used again";
-    return refused(
-      "circuit-exists",
-      `circuit ${name} was retired, and its name ${meaning}: choose another name`,
-    );
+    const meaning = can_revive ? "can't be reused for a different circuit" : "can't be reused";
+    return refused("circuit-exists", `circuit ${name} was retired, and its name ${meaning}; use a new name`);
   }
   if (before !== undefined && (before.digest ?? digest) !== digest) {
-    const detail = `circuit ${name} is registered with another key, other signals or other files, which never change under a name: choose another name`;
+    const detail = `circuit ${name} already exists with a different definition; use a new name`;
     return refused("circuit-exists", detail);
   }
   if (before?.digest === undefined) {
@@ -54,7 +51,7 @@ export function putCircuit(state: State, { circuit, definition, files, revives, 
 
 function refusalIfFull(known: ReturnType<State["circuits"]["all"]>): string | undefined {
   if (known.length >= CIRCUIT_NAMES_MAX)
-    return `${CIRCUIT_NAMES_MAX} names of circuits have been used, and no more are allowed`;
+    return `the cluster has reached its limit of ${CIRCUIT_NAMES_MAX} circuit names, including retired ones`;
   const defined = known.filter(({ digest }) => digest !== undefined).length;
   return defined < CIRCUITS_MAX ? undefined : TOO_MANY_CIRCUITS;
 }
@@ -62,7 +59,7 @@ function refusalIfFull(known: ReturnType<State["circuits"]["all"]>): string | un
 /** Retires a circuit. A circuit that is already retired stays as it is. */
 export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   const circuit = state.circuits.get(name);
-  if (circuit === undefined) return refused("circuit-unknown", `no circuit ${name} is registered`);
+  if (circuit === undefined) return refused("circuit-unknown", `there is no circuit ${name}`);
   if (circuit.retired) return { type: "done" };
   let open_tasks = 0;
   for (const task of state.openTasks()) if (task.circuit === name) open_tasks++;
@@ -81,7 +78,10 @@ export function pauseCircuit(state: State, { name, registered, paused }: PauseCi
   return { type: "done" };
 }
 
-/** Returns why a circuit takes no task now. The router's check is not enough, because it caches definitions. */
+/**
+ * Returns why a circuit takes no task now. The router's check is not enough, because it caches definitions.
+ * A retry can store the detail in a task's `error`, so rewording it needs a new version of the rules.
+ */
 export function circuitRefusal(
   { circuits }: State,
   { circuit: name, registered }: Pick<SubmitTask["task"], "circuit" | "registered">,
@@ -102,11 +102,11 @@ export function restoreCircuit(
   const { name, vk_hash, digest } = circuit;
   const keeps_key = rules >= RULE.keepsRetiredKeys && circuit.retired && definition !== undefined;
   if (!keeps_key && (digest === undefined) !== (definition === undefined))
-    return `circuit ${name} has only one of digest and definition`;
+    return `circuit ${name} must have both digest and definition, or neither`;
   const here = circuits.get(name);
   if (here === undefined) circuits.put(circuit, definition);
   else if (here.vk_hash !== vk_hash || here.digest !== digest)
-    return `circuit ${name} is registered here with another definition`;
+    return `circuit ${name} already exists in this cluster with a different definition`;
   else files.refer(CIRCUITS, circuit.files, []);
   return undefined;
 }

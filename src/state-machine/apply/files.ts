@@ -59,7 +59,7 @@ export function putFilePart(state: State, { file_id, part, tag, by }: Of<"put-fi
   // A repeat succeeds and replaces nothing. Otherwise the router would delete the object that the file still uses.
   if (replaced === tag) return outcomeOf(file);
   if (file.state === "complete")
-    return refused("file-complete", `file ${file_id} is complete and never changes`);
+    return refused("file-complete", `file ${file_id} is already complete, and can't be changed`);
   const outcome = put(state, revised(file, { parts: file.parts.with(part, tag) }));
   return replaced === "" ? outcome : { ...outcome, replaced };
 }
@@ -80,7 +80,8 @@ export function checkFile(state: State, { file_id, revision, result, by }: Of<"c
 export function deleteFile(state: State, { file_id, by }: Of<"delete-file">): Outcome {
   const file = managedBy(state, file_id, by);
   if (file === undefined) return fileNotFound(file_id);
-  if (file.references.length > 0) return refused("file-in-use", `a task or circuit uses file ${file_id}`);
+  if (file.references.length > 0)
+    return refused("file-in-use", `file ${file_id} is still used by a task or circuit`);
   state.files.put({ ...file, holds: 0 });
   state.files.endHold([file_id]);
   return { type: "done" };

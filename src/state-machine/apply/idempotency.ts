@@ -80,7 +80,7 @@ export class IdempotencyCache {
     if (record === undefined || record.time < this.#state.now - KEY_MS) return undefined;
     if (record.digest === client_key.digest)
       return { outcome: this.#restore(record.outcome), replayed: true };
-    const detail = `idempotency key ${client_key.key} was used for another request`;
+    const detail = `the idempotency key ${client_key.key} was already used for a different request; use a new key for each distinct request`;
     return { outcome: { type: "refused", code: "idempotency-key-reused", detail }, replayed: false };
   }
 

@@ -218,7 +218,11 @@ function changeOne(
 
 function deleteOne(state: State, task: TaskRecord): Changed | Refused {
   const { task_id, circuit, status } = task;
-  if (!hasEnded(status)) return refused("task-conflict", `task ${task_id} is ${status}: cancel it first`);
+  if (!hasEnded(status))
+    return refused(
+      "task-conflict",
+      `task ${task_id} is still ${status}, so it can't be deleted: cancel it first, or wait for it to finish`,
+    );
   const kept = deletionRefusal(state, task_id, false);
   if (kept !== undefined) return kept;
   state.deleteTask(task);
@@ -230,7 +234,10 @@ function cancelOne(state: State, task: TaskRecord): Changed | Refused {
   const { task_id } = task;
   if (task.status === "cancelled") return { task, changed: false };
   if (hasEnded(task.status))
-    return refused("task-conflict", `task ${task_id} is ${task.status} and cannot be cancelled any more`);
+    return refused(
+      "task-conflict",
+      `task ${task_id} can't be canceled, because it has already finished with the status ${task.status}`,
+    );
   return put(state, cancel(task, state));
 }
 
@@ -246,11 +253,17 @@ function retryOne(state: State, task: TaskRecord, by: Caller | undefined): Chang
   }
   if (task.status === "completed" && state.rules >= RULE.pipelinesActAsOne) {
     const advice =
-      "If its result is bad, cancel its open children, delete it, and submit it or its pipeline again";
-    return refused("task-conflict", `task ${task_id} is completed: there is nothing to retry. ${advice}`);
+      "If its result is wrong, cancel any open tasks that depend on it, delete it, and resubmit it or its pipeline";
+    return refused(
+      "task-conflict",
+      `task ${task_id} has already completed, so there is nothing to retry. ${advice}`,
+    );
   }
   if (!hasEnded(task.status) || task.status === "completed")
-    return refused("task-conflict", `task ${task_id} is ${task.status}: there is nothing to retry`);
+    return refused(
+      "task-conflict",
+      `task ${task_id} is ${task.status}, so there is nothing to retry; only failed, canceled or expired tasks can be retried`,
+    );
   const refusal = retryRefusal(state, task);
   if (refusal !== undefined) return refusal;
   return task.after === undefined ? put(state, retry(task, state.now)) : retryWithAncestors(state, task, by);
@@ -264,6 +277,7 @@ function retryWithAncestors(state: State, task: TaskRecord, by: Caller | undefin
   return retryChild(state, task, refusalOf) ?? { task: state.requireTask(task.task_id), changed: true };
 }
 
+// The details of these rejections can be stored in a dependent task's `error`, so rewording them needs a new version of the rules.
 function fullBacklogRefusal(): Refused {
   return refused("task-conflict", "the backlog is full. Retry again when tasks have ended");
 }

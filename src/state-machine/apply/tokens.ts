@@ -87,12 +87,12 @@ function repeatedPut(state: State, known: TokenRecord, command: PutToken): Outco
   if (!isValidAt(known, state.now))
     return refused(
       "token-conflict",
-      `this secret of the token ${known.name} was revoked or has expired: make a new one`,
+      `this secret of the token ${known.name} was revoked or has expired: generate a new one`,
     );
   if (known.name !== name || known.role !== role || `${known.circuits}` !== `${limitOf(circuits).circuits}`)
     return refused(
       "token-conflict",
-      `the token ${known.name} has this secret, with another name or other rights`,
+      `this secret already belongs to the token ${known.name}, which has a different name or permissions`,
     );
   return putOutcome(state, known, overlap_ms !== undefined);
 }
@@ -104,7 +104,7 @@ export function putToken(state: State, command: PutToken): Outcome {
   const known = state.tokens.get(sha256);
   if (known !== undefined) return repeatedPut(state, known, command);
   if (expires_at !== undefined && expires_at <= state.now)
-    return refused("invalid-request", "expires is in the past");
+    return refused("invalid-request", "expires must be in the future");
   const isOfVariable = variable.some((one) => one.sha256 === sha256);
   // An old copy of the file may have a secret that was removed from the variable since.
   if (moved && !isOfVariable)
@@ -113,7 +113,10 @@ export function putToken(state: State, command: PutToken): Outcome {
   const rotates = overlap_ms !== undefined;
   if (rotates && old.length === 0) return refused("token-unknown", `there is no token ${name}`);
   if (!rotates && !moved && old.length > 0)
-    return refused("token-conflict", `there is a token ${name} already: choose another name, or rotate it`);
+    return refused(
+      "token-conflict",
+      `a token named ${name} already exists: choose another name, or rotate it`,
+    );
   const newest = rotates ? old.toSorted((a, b) => expiryOf(a) - expiryOf(b)).at(-1) : undefined;
   const { role = newest?.role, circuits = newest?.circuits } = command;
   if (role === undefined) return refused("invalid-request", "a new token needs a role");
@@ -121,7 +124,7 @@ export function putToken(state: State, command: PutToken): Outcome {
   if (limit.circuits !== undefined && !LIMITED_ROLES.includes(role))
     return refused(
       "invalid-request",
-      `a token with the role ${role} cannot be limited to circuits; the pattern * lifts a limit`,
+      `a token with the ${role} role cannot be limited to circuits; omit the limit, or remove an existing one with the pattern *`,
     );
   const record: TokenRecord = {
     v: 1,
@@ -134,7 +137,10 @@ export function putToken(state: State, command: PutToken): Outcome {
     log_index: state.index,
   };
   if (!makeRoom(state, bytesOfToken(record)))
-    return refused("token-limit", `the tokens take all of their ${TOKEN_BYTES_MAX} bytes: revoke some`);
+    return refused(
+      "token-limit",
+      `the token table has reached its limit of ${TOKEN_BYTES_MAX} bytes: revoke tokens that you no longer need`,
+    );
   if (rotates) for (const secret of old) endBy(state, secret, state.now + overlap_ms);
   state.tokens.put(record);
   return putOutcome(state, record, rotates);
@@ -149,7 +155,7 @@ export function revokeToken(state: State, command: RevokeToken): Outcome {
   if (valid.some(({ sha256 }) => sha256 === credential?.sha256))
     return refused(
       "token-conflict",
-      `the token ${name} cannot revoke itself: use another operator's token, or rotate it`,
+      `the token ${name} cannot revoke itself: use another operator token, or rotate it`,
     );
   for (const secret of valid) end(state, secret);
   // A repeated request gets the same answer.
@@ -174,7 +180,7 @@ export function restoreToken(state: State, record: ExportedRecords["token"]): st
   const known = state.tokens.get(record.sha256);
   if (known === undefined) {
     // The exported table may have been full, beside the tokens that this cluster has made.
-    if (state.tokens.bytes > 2 * TOKEN_BYTES_MAX) return "there is no room for more tokens";
+    if (state.tokens.bytes > 2 * TOKEN_BYTES_MAX) return "the token table is full";
     state.tokens.put({ ...record, log_index: state.index });
   } else if (!known.ended && record.ended) end(state, known);
   else if (!known.ended && record.expires_at !== undefined) endBy(state, known, record.expires_at);

@@ -43,9 +43,15 @@ export function parentRefusal(state: State, after: Parents, by: Caller | undefin
   for (const [name, task_id] of Object.entries(after)) {
     const parent = state.task(task_id);
     if (parent === undefined || !mayFollow(parent, by))
-      return refused("task-not-found", `after.${name}: this token has no task ${task_id}`);
+      return refused(
+        "task-not-found",
+        `after.${name}: task ${task_id} doesn't exist, or belongs to another token`,
+      );
     if (state.graphs.childCounts(task_id).total >= CHILDREN_MAX)
-      return refused("task-conflict", `after.${name}: task ${task_id} has ${CHILDREN_MAX} children already`);
+      return refused(
+        "task-conflict",
+        `after.${name}: task ${task_id} has reached the limit of ${CHILDREN_MAX} dependent tasks`,
+      );
   }
   return undefined;
 }
@@ -62,7 +68,10 @@ export function deletionRefusal(state: State, task_id: string, names: boolean): 
     if (found.length === Math.min(open, NAMED_CHILDREN_MAX)) break;
   }
   const list = [...found, ...(found.length < open ? ["…"] : [])].join(", ");
-  return refused("task-conflict", `task ${task_id} is kept for its ${open} open children: ${list}`);
+  return refused(
+    "task-conflict",
+    `task ${task_id} can't be deleted while ${open} open ${open === 1 ? "task depends" : "tasks depend"} on it: ${list}`,
+  );
 }
 
 /** @param cause the ancestor because of which the task cannot run */

@@ -210,7 +210,7 @@ export class Feed {
     const imported =
       this.offset === 0
         ? ""
-        : `; ids below ${this.offset} are from before the import, so continue with after=<seq of your last Critical event>`;
+        : `; IDs below ${this.offset} are from before the import, so continue with after=<seq of your last Critical event>`;
     return `only events after seq ${events.seq} (log index ${events.log_index}) and ${reports} are kept${imported}`;
   }
 

@@ -100,7 +100,8 @@ function queuedWait(state: State, task: TaskRecord): Wait {
 }
 
 /** The task waits for a worker. If a worker has said that it cannot prove the circuit, the answer names it. */
-function noWorker({ workers }: State, circuit: string): Wait {
+function noWorker({ workers, capacity }: State, circuit: string): Wait {
+  if (capacity.workers.total === capacity.workers.dead) return { for: "worker", no_workers: true };
   for (const { worker_id, state, problems } of workers.all()) {
     const problem =
       state === "dead" ? undefined : problems?.find((one) => (one.circuit ?? circuit) === circuit);

@@ -58,12 +58,12 @@ export function limitRefusal(
   const used = (unit: keyof FileAmount) =>
     (usage?.[unit] ?? 0) - Math.min(all[unit] - own[unit], DISREGARDED_MAX * limits[unit]);
   const uploads = own.files === 0 ? "" : `this token's unfinished uploads (${own.files}) or `;
-  const remedy = `delete ${uploads}tasks that have ended, or raise`;
+  const remedy = `delete ${uploads}finished tasks that you no longer need, or raise`;
   if (used("files") >= limits.files)
-    return refused("file-limit", `there are too many files: ${remedy} MAX_FILES`);
+    return refused("file-limit", `the cluster has too many files: ${remedy} MAX_FILES`);
   if (used("bytes") + bytes <= limits.bytes) return undefined;
   return refused(
     "file-limit",
-    `there is no room for ${bytes} more bytes of files: ${remedy} FILE_STORAGE_MB`,
+    `there is not enough file storage for ${bytes} more bytes: ${remedy} FILE_STORAGE_MB`,
   );
 }

@@ -32,5 +32,5 @@ export function isSame(one: MetaRecord, other: MetaRecord): boolean {
 /** Why this code cannot go on from a state; undefined if it can. */
 export function unknownRules({ rules = 1 }: Pick<MetaRecord, "rules">): string | undefined {
   if (rules <= RULES_VERSION) return undefined;
-  return `the state has version ${rules} of the rules, and this code knows up to ${RULES_VERSION}: upgrade this replica, which runs older code; nothing was changed`;
+  return `the data uses state machine version ${rules}, but this release supports only up to ${RULES_VERSION}: upgrade this replica, which runs an older release; nothing was changed`;
 }

@@ -2,7 +2,6 @@
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
-import { reworded } from "../../../api/wording.ts";
 import { injectFault } from "../../live/faults.ts";
 import { overview } from "../../live/overview.ts";
 import { mayAct, session } from "../../live/permission.ts";
@@ -204,9 +203,9 @@ function HeldUp({ kind, circuit, tasks, repair }: Holdup) {
 export function Attention({ seen }: { readonly seen: Overview }) {
   const { tasks, workers, replicas, source } = seen;
   const absent = replicas.filter((replica) => !hasAnswered(replica));
-  // The leader warns of the same replicas, some seconds later.
-  const isNew = (warning: string) => !absent.some(({ node_id }) => warning.startsWith(`${node_id} `));
-  const warnings = source === undefined ? [] : seen.warnings.filter(isNew);
+  // Each absent replica gets its own item, so skip the warnings that would repeat it.
+  const repeated = new Set(absent.flatMap(({ node_id, detail }) => [detail, seen.unresponsive?.[node_id]]));
+  const warnings = source === undefined ? [] : seen.warnings.filter((warning) => !repeated.has(warning));
   return (
     <Panel title="Needs attention" name="problems">
       <ul class="attention">
@@ -232,7 +231,7 @@ export function Attention({ seen }: { readonly seen: Overview }) {
         ))}
         {warnings.map((warning) => (
           <Item key={warning} icon="warning" tone="waiting">
-            {reworded(warning)}
+            {warning}
           </Item>
         ))}
         {seen.failing_workers?.map(({ worker_id }) => (

@@ -35,7 +35,7 @@ const signal = z.strictObject({
 /** Only the head of the verifying key is checked here, so that a key of another protocol is refused with that reason. */
 const verifyingKey = z
   .looseObject({ protocol: z.string(), curve: z.string(), nPublic: z.int().nonnegative() })
-  .refine((key) => isJsonUpTo(KEY_BYTES_MAX, key), { error: `must have at most ${KEY_BYTES_MAX} bytes` });
+  .refine((key) => isJsonUpTo(KEY_BYTES_MAX, key), { error: `must be at most ${KEY_BYTES_MAX} bytes` });
 
 const keyedDefinition = z.strictObject({
   verifying_key: verifyingKey,
@@ -97,7 +97,7 @@ function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined
 export function definitionOf<Name extends string>({ name, dialect }: Protocol<Name>): KeyedSchema<Name> {
   const object = z.looseObject({});
   const verifying_key = (dialect
-    ? z.union([object, z.string()], { error: "must be an object or a text" })
+    ? z.union([object, z.string()], { error: "must be an object or a string" })
     : object
   )
     .transform((given, context): unknown =>
@@ -123,28 +123,28 @@ export function definitionOf<Name extends string>({ name, dialect }: Protocol<Na
         context.addIssue({
           code: "custom",
           path: ["signals", place, "equals"],
-          message: `must be below the field's order ${order}`,
+          message: `must be below the field order ${order}`,
         });
     });
 }
 
 export function checkSignals(signals: readonly SignalDefinition[], count: number): void {
   if (count > SIGNALS_MAX)
-    throw new Malformed(`the key has ${count} public signals, the limit is ${SIGNALS_MAX}`);
+    throw new Malformed(`the verifying key has ${count} public signals, but the limit is ${SIGNALS_MAX}`);
   const names = new Set<string>();
   for (const { name, from, equals, count } of signals) {
     if (names.has(name)) throw new Malformed(`signal ${name} is listed twice`);
     names.add(name);
     if (from !== undefined && equals !== undefined) {
-      throw new Malformed(`signal ${name} has both \`from\` and \`equals\``);
+      throw new Malformed(`signal ${name} can't have both \`from\` and \`equals\``);
     }
     if (from === "context" && count !== 1) {
-      throw new Malformed(`signal ${name} is the context, which is one number, and has a count of ${count}`);
+      throw new Malformed(`signal ${name} holds the context, so its count must be 1, not ${count}`);
     }
   }
   const described = signals.reduce((sum, { count }) => sum + count, 0);
   if (described !== count) {
-    throw new Malformed(`signals describes ${described} public signals, and the key has ${count}`);
+    throw new Malformed(`signals describes ${described} public signals, but the verifying key has ${count}`);
   }
 }
 

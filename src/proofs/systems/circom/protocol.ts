@@ -43,8 +43,8 @@ export interface Dialect {
 }
 
 export const NO_FIRST_PHASE =
-  "the first phase of the setup has no contribution, so anyone can forge proofs. " +
-  "Run `snarkjs powersoftau contribute` and make the keys again";
+  "phase 1 of the trusted setup has no contribution, so anyone can forge proofs. " +
+  "Run `snarkjs powersoftau contribute` and regenerate the keys";
 
 export function curveOf(protocol: Protocol, key: Fields): Curve {
   if (key.protocol !== protocol.name) {
@@ -107,10 +107,10 @@ export function only(
 ): Fields {
   const listed = (names: readonly string[]): string =>
     [names.slice(0, -1).join(", "), names.at(-1)].filter(Boolean).join(" and ");
-  if (!isObject(value)) throw new Malformed(`${name} is not an object with ${listed(required)}`);
+  if (!isObject(value)) throw new Malformed(`${name} must be an object with ${listed(required)}`);
   const allowed = [...required, ...optional];
   if (Object.keys(value).some((field) => !allowed.includes(field))) {
-    throw new Malformed(`${name} has fields besides ${listed(allowed)}`);
+    throw new Malformed(`${name} has fields other than ${listed(allowed)}`);
   }
   return value;
 }
@@ -129,7 +129,7 @@ function proofFields(protocol: Protocol, key: Fields, curve: Curve, value: unkno
 /** snarkjs takes a list that is too short if the signals that are missing are 0. */
 function parseSignals({ Fr }: Curve, signals: unknown, count: unknown): readonly bigint[] {
   if (!Array.isArray(signals) || signals.length !== count) {
-    throw new Malformed(`the public signals are not a list of ${count}`);
+    throw new Malformed(`the public signals must be a list of length ${count}`);
   }
   return signals.map((signal, i) => parseElement(Fr, signal, `public signal ${i}`));
 }

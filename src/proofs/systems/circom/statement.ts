@@ -2,6 +2,7 @@
 // known when the proof is there.
 
 import { ExactNumber } from "../../exact-numbers.ts";
+import { Malformed, StatementMismatch } from "../../malformed.ts";
 import {
   blankWarnings,
   declaredValues,
@@ -19,7 +20,8 @@ import { inputObject } from "../fields.ts";
 import { InvalidField, type RegisteredStatement, type TaskRequest } from "../system.ts";
 import type { KeyedDefinition, SignalDefinition } from "./definition.ts";
 
-const ROUNDED = "must have only whole numbers, with those above 2^53 as strings, because JSON rounds them";
+const ROUNDED =
+  "contains a number that is fractional, or 2^53 or larger: use integers, and pass large ones as decimal strings";
 
 /** The first field of `input` that has a number which is not allowed. */
 function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): string | undefined {
@@ -41,7 +43,7 @@ function inputWith(isAllowed: (number: unknown) => boolean, message: string) {
 export const circuitInput = inputWith(Number.isSafeInteger, ROUNDED);
 export const integerInput = inputWith(
   isUnquotedInteger,
-  "must have only whole numbers, written with all their digits",
+  "must contain only integers, without a decimal point or an exponent",
 );
 
 /** Returns why these are not the signals of the statement, or undefined if they are. Accepts values of any type. */
@@ -49,13 +51,15 @@ export function signalDifference(
   signals: readonly SignalDefinition[],
   expected: RegisteredStatement["public_inputs"],
   given: unknown,
-): string | undefined {
+): Malformed | undefined {
   if (!Array.isArray(given) || given.length !== expected.length) {
-    return `the public inputs are not a list of ${expected.length}`;
+    return new Malformed(`the public inputs must be a list of length ${expected.length}`);
   }
   const different = expected.findIndex((signal, i) => signal !== null && signal !== given[i]);
   if (different < 0) return undefined;
-  return `public input ${different} (${elementNames(signals)[different]}) is not the task's`;
+  return new StatementMismatch(
+    `public input ${different} (${elementNames(signals)[different]}) does not match the task`,
+  );
 }
 
 /** @param order of the curve's scalar field */
@@ -75,7 +79,7 @@ export function circuitStatement(
       throw new InvalidField(field, "is missing: it is a public input of the circuit");
     if (values.some((value) => exceedsField(value, order))) {
       warnings.push(
-        `${field} does not fit into the field, so it was reduced modulo the field's order, as circom does`,
+        `${field} is outside the field, so it was reduced modulo the field order, as circom does`,
       );
     }
     return values.map((value) => toElement(value, order).toString());
@@ -116,11 +120,14 @@ function pinnedValues(signals: readonly SignalDefinition[], expect: unknown): Si
   if (unknown !== undefined) {
     throw new InvalidField(
       `expect.${unknown}`,
-      "is not a public signal of the circuit. The field `signals` of the circuit has their names",
+      "is not a public signal of the circuit; the circuit's `signals` field lists them",
     );
   }
   const pinned = declaredValues(given, signals, "expect");
   const fixed = signals.find(({ name, from, equals }) => pinned.has(name) && (from ?? equals) !== undefined);
   if (fixed === undefined) return pinned;
-  throw new InvalidField(`expect.${fixed.name}`, "is not determined by the prover, so it cannot be set here");
+  throw new InvalidField(
+    `expect.${fixed.name}`,
+    "is already fixed by the input or the circuit's definition, so remove it from expect",
+  );
 }

@@ -8,9 +8,10 @@ import { curveOf, keyVerifier, type Protocol, verifyingPart } from "./protocol.t
 import { circuitStatement, integerInput, signalDifference } from "./statement.ts";
 
 const UNBOUND =
-  "No public signal comes from the input: a prover may prove another input. Use a circuit with a public input, " +
+  "No public signal comes from the input, so a prover could prove a different input. Use a circuit with a public input, " +
   "or pin the signals that depend on the input with `expect` in each task.";
-const NO_SETUP = "`setup` does not say who made the keys: their maker may be able to forge proofs.";
+const NO_SETUP =
+  "Whoever generated these keys may be able to forge proofs, and their origin isn't recorded in `setup`.";
 /** This capability needs no announcement, because workers proved it before capabilities existed. */
 const IMPLIED = "groth16-bn128";
 
@@ -69,8 +70,8 @@ export function circuitSystem<Name extends string>(
       return function* (statement, { proof: given, public_inputs: submitted = [] }) {
         const public_inputs = protocol.dialect ? inDecimal(submitted) : submitted;
         // The route that verifies without a task takes the statement from its caller.
-        const reason = signalDifference(signals, inDecimal(statement.public_inputs), public_inputs);
-        if (reason !== undefined) throw new Malformed(reason);
+        const error = signalDifference(signals, inDecimal(statement.public_inputs), public_inputs);
+        if (error !== undefined) throw error;
         const proof = protocol.dialect ? yield* protocol.dialect.proof(given, verifying_key) : given;
         const verdict = yield* verify(proof, public_inputs);
         if (!verdict.valid) throw new Malformed(verdict.reason);

@@ -11,12 +11,12 @@ const definition = z.strictObject({ system: z.literal("external"), ...commonFiel
 const result = z.object({ file_id: z.string().max(128) });
 
 const NOT_VERIFIED =
-  "Troika does not verify these results: every token with the role prover can complete a task with any bytes.";
+  "Troika does not verify these results, so any prover token can complete a task with arbitrary data.";
 
 export const external: ProofSystem<typeof definition> = {
   definition,
   input: inputObject,
-  output: z.never({ error: "is a file, not an object" }),
+  output: z.never({ error: "must be a file, not an object" }),
   capabilities: [],
   check: () => inOneStep(() => ({ binds: [], warnings: [NOT_VERIFIED] })),
   identity: ({ system }) => ({ key: { system } }),
@@ -24,7 +24,10 @@ export const external: ProofSystem<typeof definition> = {
   capability: () => "files",
   statement(_, { expect }) {
     if (expect !== undefined)
-      throw new InvalidField("expect", "cannot be checked: Troika does not verify this circuit");
+      throw new InvalidField(
+        "expect",
+        "cannot be checked, because Troika does not verify this circuit's results",
+      );
     return { public_inputs: [] };
   },
   verifier:
@@ -32,7 +35,8 @@ export const external: ProofSystem<typeof definition> = {
     (_, { proof }) =>
       inOneStep(() => {
         const { data } = result.safeParse(proof);
-        if (data === undefined) throw new Malformed("the proof must be {file_id} of an uploaded file");
+        if (data === undefined)
+          throw new Malformed("the proof must be a reference to an uploaded file: {file_id}");
         return { public_inputs: [], proof: data };
       }),
 };

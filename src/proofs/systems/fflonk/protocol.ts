@@ -41,7 +41,7 @@ function checkRoots(curve: Curve, key: Fields): void {
   const { w, w3, w4, w8, wr } = parseScalars(curve, key, ["w", ...ROOTS]);
   const zeros = { w3: w3 ** 2n + w3 + 1n, w4: w4 ** 2n + 1n, w8: w8 ** 4n + 1n, wr: wr ** 3n - w };
   const wrong = ROOTS.find((name) => curve.Fr.create(zeros[name]) !== 0n);
-  if (wrong !== undefined) throw new Malformed(`${wrong} is not the root that its name says`);
+  if (wrong !== undefined) throw new Malformed(`${wrong} is not the expected root`);
 }
 
 function equationOf(curve: Curve, key: Fields): Equation {
@@ -99,7 +99,7 @@ function equationOf(curve: Curve, key: Fields): Equation {
     // the interpolation are Z'(h)·(y - h), for each root h of the three divisors Z.
     const derivatives = -(8n ** 8n * 4n ** 4n * 3n ** 6n) * xi ** 12n * xiw ** 2n * (xi - xiw) ** 6n;
     if (isValid && Fr.create(inv * derivatives * z0 * (z1 * z2) ** 2n * vanishing * denominator) !== 1n) {
-      throw new Malformed("inv is not the inverse that contracts need");
+      throw new Malformed("inv is not the inverse that verifier contracts require");
     }
     return isValid;
   };

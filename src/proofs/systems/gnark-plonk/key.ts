@@ -72,9 +72,7 @@ export function commitmentCount({ Qcp }: Fields): number {
 /** Gives a key one form, whether it came as JSON, from a binary file, or from the store. */
 export function storedKey(key: Fields): Fields {
   if (!("Kzg" in key)) {
-    throw new Malformed(
-      'it is not a key of gnark\'s PLONK: keys of Groth16 and of snarkjs have another "system"',
-    );
+    throw new Malformed('this is not a gnark PLONK key; Groth16 and snarkjs keys need a different "system"');
   }
   const { G1, G2 } = fieldsOf(key.Kzg);
   const count = commitmentCount(key);
@@ -117,8 +115,7 @@ export function parseKey(curve: Curve, key: Fields): PlonkKey {
     parseElement(Fr, key.Generator, "Generator"),
     parseElement(Fr, key.CosetShift, "CosetShift"),
   ];
-  if (Fr.pow(w, n / 2n) !== Fr.neg(1n))
-    throw new Malformed("Generator is not a root of unity of the order Size");
+  if (Fr.pow(w, n / 2n) !== Fr.neg(1n)) throw new Malformed("Generator is not a root of unity of order Size");
   if (new Set([0n, 1n, Fr.pow(u, n), Fr.pow(u, 2n * n)]).size < 4)
     throw new Malformed(
       "CosetShift does not give distinct cosets, so proofs would not bind the wiring of the circuit",
@@ -137,7 +134,7 @@ export function parseKey(curve: Curve, key: Fields): PlonkKey {
       inputs + Number(gate) >= size ||
       gates.indexOf(gate) < i
     )
-      throw new Malformed(`CommitmentConstraintIndexes[${i}] is not a gate of its own below Size`);
+      throw new Malformed(`CommitmentConstraintIndexes[${i}] is not a unique gate index below Size`);
     return { Qcp: readG1(curve, point, `Qcp[${i}]`), root: Fr.pow(w, BigInt(inputs + Number(gate))) };
   });
   return {

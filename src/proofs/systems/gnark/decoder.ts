@@ -39,20 +39,18 @@ export class Decoder {
   }
 
   refusal(reason: string): Malformed {
-    return new Malformed(`${this.#what} is not in gnark's binary form for BN254: ${reason}`);
+    return new Malformed(`${this.#what} is not in gnark's binary format for BN254: ${reason}`);
   }
 
   take(length: number): Uint8Array {
-    if (length > this.remaining) throw this.refusal("it ends too early");
+    if (length > this.remaining) throw this.refusal("it is truncated");
     this.#offset += length;
     return this.#bytes.subarray(this.#offset - length, this.#offset);
   }
 
   end(): void {
     if (this.remaining > 0)
-      throw this.refusal(
-        `${this.remaining} ${this.remaining === 1 ? "byte follows" : "bytes follow"} its end`,
-      );
+      throw this.refusal(`it has ${this.remaining} trailing ${this.remaining === 1 ? "byte" : "bytes"}`);
   }
 
   /** A uint32 or uint64. One above 2^53 is rounded, and then beyond every limit. */
@@ -62,7 +60,7 @@ export class Decoder {
 
   list<Item>(max: number, item: () => Item): Item[] {
     const length = this.integer(4);
-    if (length > max) throw this.refusal(`it has a list of ${length} where the limit is ${max}`);
+    if (length > max) throw this.refusal(`it contains a list of ${length} items, but the limit is ${max}`);
     return Array.from({ length }, item);
   }
 
@@ -103,17 +101,17 @@ export class Decoder {
 
   #infinity(x: readonly bigint[], point: Fields): Fields {
     if (x.every((number) => number === 0n)) return point;
-    throw this.refusal("a point is marked as infinity and has a coordinate");
+    throw this.refusal("a point is marked as infinity but has a coordinate");
   }
 
   #root<Root>(x: readonly bigint[], compute: () => Root): Root {
     if (this.#roots_left-- === 0) {
       throw new Malformed(
-        `${this.#what} has too many compressed points: write it with WriteRawTo or as JSON, or give the file to \`troika circuits add --gnark\``,
+        `${this.#what} has too many compressed points: write it with WriteRawTo or as JSON, or pass the file to \`troika circuits add --gnark\``,
       );
     }
     if (x.some((number) => number >= Fp.ORDER))
-      throw this.refusal("a coordinate is not below the field's order");
+      throw this.refusal("a coordinate is not below the field order");
     try {
       return compute();
     } catch {

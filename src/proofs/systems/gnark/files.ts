@@ -74,7 +74,8 @@ export function plonkKey(from: Decoder): Fields {
   // Newer files begin with 0 and the version of their form.
   if (Size === 0) {
     const version = from.integer(8);
-    if (version !== 1) throw from.refusal(`its form has the version ${version}, and only 1 is known`);
+    if (version !== 1)
+      throw from.refusal(`it uses format version ${version}, but only version 1 is supported`);
     Size = from.integer(8);
   }
   const key = {
@@ -93,7 +94,9 @@ export function plonkKey(from: Decoder): Fields {
     Kzg: { G1: from.g1(), G2: [from.g2(), from.g2()] },
   };
   if (from.remaining < LINES_BYTES)
-    throw from.refusal("it is cut off, or of a gnark before 0.10, whose PLONK is another protocol");
+    throw from.refusal(
+      "it is truncated, or comes from gnark before 0.10, which used a different PLONK protocol",
+    );
   from.take(LINES_BYTES);
   const CommitmentConstraintIndexes = from.list(COMMITMENTS_MAX, () => from.integer(8));
   from.end();
@@ -103,7 +106,7 @@ export function plonkKey(from: Decoder): Fields {
 export function plonkProof(from: Decoder): Fields {
   // The two lengths of lists add eight bytes to the words.
   if (from.remaining % WORD_BYTES === 0)
-    throw from.refusal("it lacks the lengths of its lists. Write it with WriteTo, not with MarshalSolidity");
+    throw from.refusal("its list lengths are missing. Write it with WriteTo instead of MarshalSolidity");
   const proof = {
     LRO: [from.g1(), from.g1(), from.g1()],
     Z: from.g1(),
@@ -124,9 +127,9 @@ export function publicWitness(text: string): string[] {
   const from = new Decoder(readBytes(text, "the public witness", WITNESS_BYTES_MAX), "the public witness");
   const [public_count, secret_count] = [from.integer(4), from.integer(4)];
   if (secret_count > 0)
-    throw new Malformed("the witness has secret values: write the one that `Public()` returns");
+    throw new Malformed("the witness contains secret values: write the one that `Public()` returns");
   const signals = from.list(SIGNALS_MAX, () => from.scalar());
-  if (signals.length !== public_count) throw from.refusal("its two lengths differ");
+  if (signals.length !== public_count) throw from.refusal("its two length fields disagree");
   from.end();
   return signals;
 }

@@ -37,18 +37,18 @@ export function commitmentHash(name: unknown, tag: string): (numbers: readonly b
     case "sha256":
       return (numbers) => reduced(sha256(wordsOf(numbers)));
     default:
-      throw new Malformed("commitment_hash of the key is not keccak256 or sha256");
+      throw new Malformed("the key's commitment_hash must be keccak256 or sha256");
   }
 }
 
 /** A wrong hash looks like any other invalid proof, and is by far the likeliest cause of one. */
 export function otherHash(name: unknown, what: string): Malformed {
   return new Malformed(
-    `${what}: does the prover hash its commitments as the circuit's commitment_hash says, which is ${name ?? "default"}?`,
+    `${what}; check that the prover hashes its commitments with the circuit's commitment_hash (${name ?? "default"})`,
   );
 }
 
 export function checkCommitmentCount(count: number): void {
   if (count > COMMITMENTS_MAX)
-    throw new Malformed(`the key has ${count} commitments, the limit is ${COMMITMENTS_MAX}`);
+    throw new Malformed(`the key has ${count} commitments, but the limit is ${COMMITMENTS_MAX}`);
 }

@@ -45,13 +45,13 @@ export function* parseCommitmentKeys(curve: Curve, key: Fields): Steps<Commitmen
       const equals = (other: unknown): boolean => isSameOrNegated(g2List(own.GSigmaNeg), g2List(other));
       readG2(curve, own.G, `${name}.G`);
       if (JSON.stringify(g2List(own.G)) !== JSON.stringify(g2List(base)))
-        throw new Malformed(`${name}.G is not that of the first commitment key`);
+        throw new Malformed(`${name}.G does not match the first commitment key`);
       if (equals(base))
         throw new Malformed(`${name} has no contribution to its secret, so anyone can forge proofs`);
       if (keys.slice(0, i).some((earlier) => equals(earlier.GSigmaNeg))) {
         throw new Malformed(
-          "several commitments share one key, as gnark made them up to 0.10, so anyone can forge proofs " +
-            "(GHSA-q3hw-3gm4-w5cr): make the keys again with a later version",
+          "several commitments share one key, as in gnark 0.10 and earlier, so anyone can forge proofs " +
+            "(GHSA-q3hw-3gm4-w5cr): regenerate the keys with a later version",
         );
       }
       return { GSigmaNeg, wires: committedWires(committed[i], i, Number(key.nPublic) + i) };

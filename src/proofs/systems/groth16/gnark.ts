@@ -27,7 +27,7 @@ export const gnark: Dialect = {
     const commitments = commitmentFields(key);
     return {
       protocol: "groth16",
-      curve: curveWith(Alpha)?.name ?? "one that Troika does not know",
+      curve: curveWith(Alpha)?.name ?? "unknown",
       nPublic: K.length - 1 - commitmentCount(commitments),
       vk_alpha_1: g1List(Alpha),
       vk_beta_2: g2List(key.G2.Beta),
@@ -61,7 +61,7 @@ export const gnark: Dialect = {
     };
     if (points.Commitments.length > 0) return { ...points, protocol, curve };
     if (!isInfinity(CommitmentPok))
-      throw new Malformed("the proof has a CommitmentPok, and the key no commitments");
+      throw new Malformed("the proof has a CommitmentPok, but the key has no commitments");
     return { pi_a: g1List(Ar), pi_b: g2List(Bs), pi_c: g1List(Krs), protocol, curve };
   },
   signals(witness, proof) {
@@ -81,7 +81,7 @@ function commitmentFields({
 }: Fields): Fields {
   // Read without its commitment, such a key would take the challenge for a public signal, which the prover chooses.
   if (!isEmpty(fieldsOf(CommitmentInfo).Committed))
-    throw new Malformed("it has a commitment of gnark 0.8: make the keys again with a later version");
+    throw new Malformed("it contains a commitment from gnark 0.8: regenerate the keys with a later version");
   // Up to 0.10, gnark writes a `CommitmentKey` also for a circuit that has no commitment.
   if (isEmpty(committed) && isEmpty(CommitmentKeys)) return {};
   if (!Array.isArray(committed)) throw new Malformed("PublicAndCommitmentCommitted is not a list");
@@ -96,7 +96,7 @@ function commitmentFields({
       const { G, GSigma, GSigmaNeg = GSigma, GRootSigmaNeg } = fieldsOf(key);
       if (G === undefined)
         throw new Malformed(
-          "the JSON has no commitment key, as gnark 0.9 writes it: use the key's binary file",
+          "the JSON has no commitment key, because gnark 0.9 omits it: use the key's binary file",
         );
       // The older key holds G and G^(-1/σ). Read backwards, that is a point and its (-σ)th power, as in the newer one.
       const [base, power] = GRootSigmaNeg === undefined ? [G, GSigmaNeg] : [GRootSigmaNeg, G];

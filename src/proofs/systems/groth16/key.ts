@@ -30,7 +30,7 @@ export interface KeyPoints {
 
 const POINTS_READ_PER_STEP = 512;
 const NO_SECOND_PHASE =
-  "the second phase of the setup has no contribution, so anyone can forge proofs. " +
+  "phase 2 of the trusted setup has no contribution, so anyone can forge proofs. " +
   "Run `snarkjs zkey contribute` and export the verifying key again";
 
 /** Leaves the subgroup checks of IC to `checkKey`: on BLS12-381 they take seconds for a large key. */
@@ -64,7 +64,7 @@ function signalPoints(key: Fields): readonly unknown[] {
   const more = 1 + commitmentCount(key);
   if (Array.isArray(IC) && IC.length >= more && IC.length - more === nPublic) return IC;
   const points = Array.isArray(IC) ? IC.length : "no";
-  throw new Malformed(`IC has ${points} points, and nPublic is ${nPublic}: IC must have nPublic + ${more}`);
+  throw new Malformed(`IC has ${points} points, but must have nPublic + ${more} (nPublic is ${nPublic})`);
 }
 
 /** Tools that convert gnark's keys have names of their own. Verified without its commitments, such a key would refuse every proof. */
@@ -75,7 +75,7 @@ function refuseUnknownCommitments(key: Fields): void {
   );
   if (used !== undefined)
     throw new Malformed(
-      `the key has gnark commitments (${used}) in an unknown form: register gnark's own JSON or binary file`,
+      `the key has gnark commitments (${used}) in an unknown format: register gnark's own JSON or binary file`,
     );
 }
 

@@ -25,7 +25,7 @@ export const RETURN = "return";
 
 const name = z
   .string()
-  .regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, { error: "must be a name of Noir" })
+  .regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, { error: "must be a Noir identifier" })
   .refine((given) => given !== RETURN, { error: "must not be a keyword" });
 const length = z
   .int()
@@ -68,10 +68,10 @@ const types = z
       .default(null),
   })
   .refine(({ parameters }) => new Set(parameters.map(({ name }) => name)).size === parameters.length, {
-    error: "must not have two parameters of one name",
+    error: "must not have two parameters with the same name",
   })
   .refine((given) => JSON.stringify(given).length <= ABI_LENGTH_MAX, {
-    error: `must have at most ${ABI_LENGTH_MAX} bytes`,
+    error: `must be at most ${ABI_LENGTH_MAX} bytes`,
   });
 export type Abi = z.output<typeof types>;
 

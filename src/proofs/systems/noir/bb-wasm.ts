@@ -75,7 +75,8 @@ class Bb {
       wasi_snapshot_preview1: {
         random_get: (at: number, length: number) => {
           // bb keeps random bytes for later, and a reset must not make it use them twice.
-          if (this.#first === undefined) throw new Error("the WebAssembly of bb is random from its start");
+          if (this.#first === undefined)
+            throw new Error("bb's WebAssembly module requested randomness during startup");
           crypto.getRandomValues(this.#bytes.subarray(at, at + length));
           return 0;
         },
@@ -84,7 +85,7 @@ class Bb {
           return 0;
         },
         proc_exit: () => {
-          throw new Error("the WebAssembly of bb has exited");
+          throw new Error("bb's WebAssembly module has exited");
         },
       },
     };
@@ -115,7 +116,7 @@ class Bb {
     // bb writes the address and the length of its answer in front of the request. Zeros there make it allocate the answer.
     const head = 2 * POINTER_BYTES;
     const at = bbmalloc(head + request.length);
-    if (at === 0) throw new Error("the WebAssembly of bb has no memory left");
+    if (at === 0) throw new Error("bb's WebAssembly module has no memory left");
     this.#bytes.fill(0, at, at + head).set(request, at + head);
     bbapi(at + head, request.length, at, at + POINTER_BYTES);
     const view = new DataView(this.#memory.buffer);
@@ -140,7 +141,7 @@ export interface Claim {
 
 function startBb(): Bb {
   const module = globals[MODULE];
-  if (module === undefined) throw new Error("the WebAssembly of bb is not installed");
+  if (module === undefined) throw new Error("bb's WebAssembly module is not installed");
   return new Bb(module);
 }
 

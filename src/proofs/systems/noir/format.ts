@@ -10,7 +10,7 @@ export const BB_FORMAT = "5";
 /** The releases that were tested together. package.json has the same. */
 export const BB_VERSION = "5.0.0";
 export const NOIR_VERSION = "1.0.0-beta.26";
-export const VERSIONS = `Troika takes only the format of bb ${BB_FORMAT} (bb ${BB_VERSION} with Noir ${NOIR_VERSION}), not those of bb 6 with Noir 1.0, bb 3, bb 4 or 5.0.0-rc. Install that pair with \`noirup -v ${NOIR_VERSION}\` and \`bbup -v ${BB_VERSION}\`, or register an external circuit whose check runs bb verify (docs/noir.md)`;
+export const VERSIONS = `Troika supports only the format of bb ${BB_FORMAT} (bb ${BB_VERSION} with Noir ${NOIR_VERSION}), and not bb 6 with Noir 1.0, bb 3, bb 4 or 5.0.0-rc. Install the supported versions with \`noirup -v ${NOIR_VERSION}\` and \`bbup -v ${BB_VERSION}\`, or register an external circuit whose check runs bb verify (docs/noir.md)`;
 
 export const WORD_BYTES = 32;
 
@@ -69,14 +69,14 @@ export function checkKey(key: string, target: Target, public_words: number): voi
   const length = HEAD_WORDS + 2 * limbs * KEY_POINTS;
   if (words.length !== length)
     throw new Malformed(
-      `the key has ${words.length * WORD_BYTES} bytes, but one for the target ${target} has ${length * WORD_BYTES}. ${VERSIONS}`,
+      `the key is ${words.length * WORD_BYTES} bytes, but the target ${target} requires ${length * WORD_BYTES}. ${VERSIONS}`,
     );
   const [, public_count = 0n, first_row, ...rest] = words;
   if (logSizeOf(key) === 0 || first_row !== BigInt(RESERVED_ROWS))
-    throw new Malformed(`the key is of another version of bb. ${VERSIONS}`);
+    throw new Malformed(`the key comes from a different version of bb. ${VERSIONS}`);
   if (public_count - PAIRING_WORDS !== BigInt(public_words))
     throw new Malformed(
-      `the key is for ${public_count - PAIRING_WORDS} public inputs, and the abi has ${public_words}: they are of different programs`,
+      `the key has ${public_count - PAIRING_WORDS} public inputs, but the ABI has ${public_words}, so they come from different programs`,
     );
   const coordinate = (i: number): bigint =>
     rest.slice(i * limbs, (i + 1) * limbs).reduceRight((high, low) => (high << LOW_BITS) + low, 0n);

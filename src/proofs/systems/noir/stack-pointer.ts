@@ -41,5 +41,5 @@ export function withStackPointer(module: Uint8Array): Uint8Array {
     }
     at = end;
   }
-  throw new Error("the first global of bb's WebAssembly is not the only one that can change");
+  throw new Error("the first global in bb's WebAssembly module is not the only mutable one");
 }

@@ -29,7 +29,7 @@ const KEY_LENGTH_MAX = 16_384;
 const CAPABILITY = `noir-bb${BB_FORMAT}`;
 
 const UNBOUND =
-  "No parameter is public: a prover may prove another input. Make a parameter public, " +
+  "No parameter is public, so a prover could prove a different input. Make a parameter public, " +
   "or pin the return value with `expect` in each task.";
 const NO_ZK = "The target is not zero-knowledge: a proof can reveal private inputs.";
 const OFF =
@@ -47,7 +47,7 @@ const definition = z
     verifying_key: z
       .string()
       .max(KEY_LENGTH_MAX)
-      .regex(WORDS, { error: 'must be "0x" and the file vk of bb in hexadecimal digits' })
+      .regex(WORDS, { error: 'must be "0x" followed by bb\'s vk file in hexadecimal' })
       .toLowerCase(),
     abi: abi.describe("The `abi` field of the compiled program."),
     signals: derived,
@@ -69,20 +69,21 @@ const proofObject = z.strictObject({ proof: z.string() });
 function proofBytes({ target, verifying_key }: Definition, given: unknown): Uint8Array {
   const proof = proofObject.safeParse(given).data?.proof;
   if (proof === undefined || !proof.startsWith("0x"))
-    throw new Malformed('the proof must be {"proof":"0x…"}, with the file proof of bb in hexadecimal digits');
+    throw new Malformed('the proof must be {"proof":"0x…"}, containing bb\'s proof file in hexadecimal');
   const bytes = TARGETS[target].proofWords(logSizeOf(verifying_key)) * WORD_BYTES;
   if (proof.length !== 2 + 2 * bytes)
     throw new Malformed(
-      `the proof has ${byteCount((proof.length - 2) / 2)}, but one of this circuit for the target ${target} has ${bytes}. ${VERSIONS}`,
+      `the proof is ${byteCount((proof.length - 2) / 2)}, but this circuit's proofs for the target ${target} are ${bytes} bytes. ${VERSIONS}`,
     );
-  if (!WORDS.test(proof)) throw new Malformed("the proof has characters that are not hexadecimal digits");
+  if (!WORDS.test(proof))
+    throw new Malformed("the proof contains characters that are not hexadecimal digits");
   return bytesOf(proof);
 }
 
 function signalValue(signal: unknown, i: number): bigint {
   const value = parseDecimal(signal, FIELD_ORDER);
   if (value !== undefined) return value;
-  throw new Malformed(`public input ${i} is not a decimal below the field's order, without leading zeros`);
+  throw new Malformed(`public input ${i} must be a decimal below the field order, without leading zeros`);
 }
 
 export const noir: ProofSystem<typeof definition> = {
@@ -98,7 +99,7 @@ export const noir: ProofSystem<typeof definition> = {
     inOneStep(() => {
       const count = signalCount(given);
       if (!(count <= SIGNALS_MAX))
-        throw new Malformed(`the abi has ${count} public inputs, the limit is ${SIGNALS_MAX}`);
+        throw new Malformed(`the ABI has ${count} public inputs, but the limit is ${SIGNALS_MAX}`);
       checkKey(given.verifying_key, given.target, count);
       const binds = given.signals.filter(({ from, count }) => from && count > 0).map(({ name }) => name);
       const warnings = [
@@ -119,16 +120,16 @@ export const noir: ProofSystem<typeof definition> = {
       const count = signalCount(given);
       // The route that verifies without a task takes the statement from its caller.
       if (statement.public_inputs.length !== count)
-        throw new Malformed(`the public inputs are not a list of ${count}`);
-      const reason = signalDifference(given.signals, statement.public_inputs, public_inputs);
-      if (reason !== undefined) throw new Malformed(reason);
+        throw new Malformed(`the public inputs must be a list of length ${count}`);
+      const error = signalDifference(given.signals, statement.public_inputs, public_inputs);
+      if (error !== undefined) throw error;
       const signals = public_inputs as readonly string[];
       const values = signals.map(signalValue);
       const proof = proofBytes(given, submitted);
       yield;
       const { target, verifying_key } = given;
       if (!(yield* bbVerifies({ target, key: bytesOf(verifying_key), proof, public_inputs: values })))
-        throw new Malformed(`bb refuses the proof for this key and these public inputs. ${VERSIONS}`);
+        throw new Malformed(`bb rejected the proof for this key and these public inputs. ${VERSIONS}`);
       return { public_inputs: signals };
     },
 };

@@ -36,19 +36,16 @@ function scalar(type: AbiType, value: unknown, place: string): bigint {
     if (number === 0n || number === 1n) return number;
     throw new InvalidField(place, "must be true or false");
   }
-  const quotes = "Write a number above 2^53 in quotes";
+  const quotes = "Pass values of 2^53 or more as strings";
   if (type.kind !== "integer") {
     // Noir counts a negative number without quotes down from the field's order.
     if (number !== undefined && number < FIELD_ORDER) return number < 0n ? FIELD_ORDER + number : number;
-    throw new InvalidField(
-      place,
-      `must be a Field: a whole number from 0 to below the field's order. ${quotes}`,
-    );
+    throw new InvalidField(place, `must be a Field: a non-negative integer below the field order. ${quotes}`);
   }
   const size = 1n << BigInt(type.width);
   const min = signed ? -size / 2n : 0n;
   if (number !== undefined && number >= min && number < min + size) return BigInt.asUintN(type.width, number);
-  const range = `of the type ${signed ? "i" : "u"}${type.width}: a whole number from ${min} to ${min + size - 1n}`;
+  const range = `of type ${signed ? "i" : "u"}${type.width}: an integer from ${min} to ${min + size - 1n}`;
   throw new InvalidField(place, `must be ${range}${type.width > 53 ? `. ${quotes}` : ""}`);
 }
 
@@ -62,7 +59,7 @@ function* wordsOf<Gap>(
   if (value === undefined || value === null) return yield* absent(type, place);
   const list = (length: number): readonly unknown[] => {
     if (Array.isArray(value) && value.length === length) return value;
-    throw new InvalidField(place, `must be a list of ${length}`);
+    throw new InvalidField(place, `must be a list of length ${length}`);
   };
   switch (type.kind) {
     case "field":
@@ -73,7 +70,7 @@ function* wordsOf<Gap>(
     case "string": {
       const bytes = typeof value === "string" && value.isWellFormed() ? utf8ToBytes(value) : undefined;
       if (bytes?.length !== type.length)
-        throw new InvalidField(place, `must be a text of ${byteCount(type.length)} in UTF-8`);
+        throw new InvalidField(place, `must be a string of ${byteCount(type.length)} in UTF-8`);
       for (const byte of bytes) yield BigInt(byte);
       return;
     }

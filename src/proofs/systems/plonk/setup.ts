@@ -24,13 +24,13 @@ export function parseSetup(curve: Curve, key: Fields): Setup {
   const { Fr, generators } = curve;
   const { power, nPublic } = key;
   if (typeof power !== "number" || !Number.isInteger(power) || power < 1 || power > POWER_MAX) {
-    throw new Malformed(`power is not a whole number from 1 to ${POWER_MAX}`);
+    throw new Malformed(`power is not an integer from 1 to ${POWER_MAX}`);
   }
   // Otherwise two signals share a gate, and only their sum is bound.
   if (Number(nPublic) > 2 ** power) throw new Malformed("nPublic is above 2^power, the number of gates");
   const n = 2n ** BigInt(power);
   const { w, k1, k2 } = parseScalars(curve, key, ["w", "k1", "k2"]);
-  if (Fr.pow(w, n / 2n) !== Fr.neg(1n)) throw new Malformed("w is not a root of unity of the order 2^power");
+  if (Fr.pow(w, n / 2n) !== Fr.neg(1n)) throw new Malformed("w is not a root of unity of order 2^power");
   if (new Set([0n, 1n, Fr.pow(k1, n), Fr.pow(k2, n)]).size < 4) {
     throw new Malformed(
       "k1 and k2 do not give distinct cosets, so proofs would not bind the wiring of the circuit",

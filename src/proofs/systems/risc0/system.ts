@@ -36,7 +36,7 @@ const BEFORE_3_1 = {
   key: key22,
   control_id: 0x04446e66d300eb7fb45c9726bb53c793dda407a62e9601618bb43c5c14657ac0n,
   advisory:
-    'The circuit accepts proofs under the key of RISC Zero 2.2 and 3.0, and 3.1 fixes reported soundness defects: to exclude them, register a new name with `"versions":["3.1"]`.',
+    'This circuit accepts proofs from RISC Zero 2.2 and 3.0, which have reported soundness defects that 3.1 fixes. To exclude them, register a new name with `"versions":["3.1"]`.',
 };
 
 /** Keys and constants are those of risc0/risc0-ethereum (Apache-2.0), `contracts/src/groth16`. A selector is a hash of the rest. */
@@ -96,10 +96,12 @@ function* verifyRisc0(
 ): Steps<Accepted> {
   const { proof, values } = readProof(submitted, ["seal", "journal"], PUBLIC_VALUES_BYTES_MAX);
   if (`0x${bytesToHex(proof.subarray(0, 4))}` === FAKE_SELECTOR) {
-    throw new Malformed("the receipt is a fake of development mode (RISC0_DEV_MODE): it proves nothing");
+    throw new Malformed(
+      "the receipt is a fake from development mode, and proves nothing: unset RISC0_DEV_MODE",
+    );
   }
   const { version, body } = selectVersion("RISC Zero", risc0Versions, program.versions, proof);
-  requireLength(body, PROOF_BYTES, `a seal of RISC Zero ${version.version}`);
+  requireLength(body, PROOF_BYTES, `a RISC Zero ${version.version} seal`);
 
   const digest = sha256(values);
   requireCondition(condition, values, digest, "journal");

@@ -23,7 +23,7 @@ const COLUMNS_MAX = 10_000;
 const STATED = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
 
 const malformed = (detail: string): Malformed =>
-  new Malformed(`the file is not a compressed proof as SP1's SDK saves it for ${VERSION}: ${detail}`);
+  new Malformed(`the file is not a compressed proof in the SP1 SDK's format for ${VERSION}: ${detail}`);
 
 class Reader {
   readonly #bytes: Uint8Array;
@@ -41,7 +41,7 @@ class Reader {
 
   /** Returns the position of the bytes that it has passed. */
   #pass(length: number): number {
-    if (length > this.#bytes.length - this.at) throw malformed("it ends too early");
+    if (length > this.#bytes.length - this.at) throw malformed("it is truncated");
     this.at += length;
     return this.at - length;
   }
@@ -111,7 +111,7 @@ const map =
     let last = "";
     list(() => {
       const key = reader.name();
-      reader.require(key > last, "the names of a map are not in order");
+      reader.require(key > last, "a map's keys are not in order");
       last = key;
       value(reader);
     })(reader);
@@ -124,7 +124,10 @@ const tensor =
     const length = list(item)(reader);
     let product = 1;
     const dimensions = list(() => (product *= reader.usize()))(reader);
-    reader.require(dimensions === rank && product === length, "a tensor does not have its dimensions");
+    reader.require(
+      dimensions === rank && product === length,
+      "a tensor's size does not match its dimensions",
+    );
   };
 
 const usize: Type = (reader) => reader.usize();
@@ -222,9 +225,9 @@ export function readProofFile(file: Uint8Array): ProofFile {
   const reader = new Reader(file);
   const kind = KINDS[reader.u32()];
   if (kind !== "compressed")
-    throw malformed(kind ? `it begins as a ${kind} proof does` : "it begins wrongly");
+    throw malformed(kind ? `it looks like a ${kind} proof` : "its header is not recognized");
   machineVerifyingKey(reader);
-  reader.require(reader.usize() === STATED.end, "the recursion has another number of public values");
+  reader.require(reader.usize() === STATED.end, "the recursion proof has the wrong number of public values");
   const stated = Array.from({ length: STATED.end }, () => reader.element());
   restOfShardProof(reader);
   const isLeaf = reader.usize() < RECURSION_KEYS.count && list(digest)(reader) === RECURSION_KEYS.height;
@@ -236,9 +239,9 @@ export function readProofFile(file: Uint8Array): ProofFile {
   if (version !== VERSION) throw malformed(`it is for ${version}`);
   if (reader.isSome()) throw malformed("it has a tee_proof");
   const extra = file.length - reader.at;
-  if (extra > 0) throw malformed(`${extra} ${extra === 1 ? "byte follows" : "bytes follow"} it`);
+  if (extra > 0) throw malformed(`it has ${extra} trailing ${extra === 1 ? "byte" : "bytes"}`);
   if (public_values.length > PUBLIC_VALUES_BYTES_MAX)
-    throw new Malformed(`the public values have more than ${PUBLIC_VALUES_BYTES_MAX} bytes`);
+    throw new Malformed(`the public values are longer than ${PUBLIC_VALUES_BYTES_MAX} bytes`);
   return {
     proof,
     program: stated.slice(STATED.program, STATED.program + 8),

@@ -17,7 +17,7 @@ import { hasSp1Verifier, sp1Verifies } from "./verifier-wasm.ts";
 
 const NAME = "sp1-compressed";
 const OFF =
-  'this router has no verifier for compressed proofs of SP1: add the line `import "troika/worker/sp1";` to src/worker.ts ' +
+  'this router has no verifier for compressed SP1 proofs: add the line `import "troika/worker/sp1";` to src/worker.ts ' +
   '(in a clone, `import "./sp1.ts";`) and deploy again';
 
 const definition = z.strictObject({ system: z.literal(NAME), program_vkey: programId, ...commonFields });
@@ -27,7 +27,7 @@ function digestOf(program_vkey: string): readonly number[] {
   const key = BigInt(program_vkey);
   const elements = Array.from({ length: 8 }, (_, i) => Number((key >> BigInt(31 * (7 - i))) % 2n ** 31n));
   if (key < 2n ** 248n && elements.every((element) => element < KOALA_BEAR)) return elements;
-  throw new Malformed("program_vkey is not the key of a program of SP1 6");
+  throw new Malformed("program_vkey is not a valid SP1 6 program key");
 }
 
 function keyOf(digest: readonly number[]): string {
@@ -45,13 +45,13 @@ function verifyFile(
   const expected = digestOf(program_vkey);
   if (program.join() !== expected.join()) throw new Malformed(otherProgram(keyOf(program), program_vkey));
   if (!is_complete) throw new Malformed("the proof is incomplete: it covers only a part of the execution");
-  if (exit_code !== 0) throw new Malformed(`the program failed: its exit code is ${exit_code}`);
+  if (exit_code !== 0) throw new Malformed(`the program failed with exit code ${exit_code}`);
   const digest = sha256(public_values);
   // A program that is built with SP1's feature `blake3` hashes its values so, and its proof does not say it.
   if (values_digest.join() !== digest.join() && values_digest.join() !== blake3(public_values).join())
-    throw new Malformed("the public values in the file are not those that the program committed");
+    throw new Malformed("the public values in the file differ from those that the program committed");
   requireCondition(condition, public_values, digest, "public_values");
-  if (!sp1Verifies(proof, expected)) throw new Malformed("SP1's verifier refuses the proof");
+  if (!sp1Verifies(proof, expected)) throw new Malformed("SP1's verifier rejected the proof");
   return { public_inputs: [], public_values: `0x${bytesToHex(public_values)}` };
 }
 
@@ -60,7 +60,7 @@ export const sp1Compressed: ProofSystem<typeof definition> = {
     title: "SP1",
     definition,
     versions: [],
-    output: z.never({ error: "is a file, not an object" }),
+    output: z.never({ error: "must be a file, not an object" }),
     program: ({ program_vkey }) => ({ program_vkey }),
     check: ({ program_vkey }) => void digestOf(program_vkey),
     verify: ({ program_vkey }, condition, file) => inOneStep(() => verifyFile(program_vkey, condition, file)),

@@ -35,9 +35,9 @@ export const hasSp1Verifier = (): boolean => globals[MODULE] !== undefined;
 /** The module calls its imports only to report a panic. */
 function start(): Exports {
   const module = globals[MODULE];
-  if (module === undefined) throw new Error("the WebAssembly of SP1's verifier is not installed");
+  if (module === undefined) throw new Error("the SP1 verifier's WebAssembly module is not installed");
   const trap = (): never => {
-    throw new wasm.RuntimeError("SP1's verifier has panicked");
+    throw new wasm.RuntimeError("SP1's verifier panicked");
   };
   const imports = { "./sp1_hypercube_wasm_verifier_bg.js": new Proxy({}, { get: () => trap }) };
   return new wasm.Instance(module, imports).exports;
@@ -78,7 +78,7 @@ const LIMITED = [5, 5, 1, 1, 17, 0x80, 2];
 /** The verifier allocates by counts in the proof before it checks them. With this limit, a forged count is a trap. */
 export function withMemoryLimit(module: Uint8Array): Uint8Array {
   const at = module.findIndex((_, start) => UNLIMITED.every((byte, i) => module[start + i] === byte));
-  if (at < 0) throw new Error("SP1's verifier is not the version that package.json names");
+  if (at < 0) throw new Error("SP1's verifier is not the version listed in package.json");
   return concatBytes(
     module.subarray(0, at),
     Uint8Array.from(LIMITED),

@@ -47,7 +47,9 @@ export const sp1 = programSystem({
   program: ({ program_vkey, wrap }) => ({ program_vkey, ...(wrap === "plonk" && { wrap }) }),
   check({ program_vkey }) {
     if (BigInt(program_vkey) < FIELD_ORDER) return;
-    throw new Malformed("program_vkey is not below the field's order: it is not the key of an SP1 program");
+    throw new Malformed(
+      "program_vkey is not a valid SP1 program key, because it isn't below the field order",
+    );
   },
   verify: (program, condition, proof) =>
     program.wrap === "plonk"
@@ -66,21 +68,23 @@ export function* verifySp1<Key>(
 ): Steps<Accepted> {
   const { proof, values } = readProof(submitted, ["proof", "public_values"], PUBLIC_VALUES_BYTES_MAX);
   if (proof.length === 0) {
-    throw new Malformed("the proof is empty, as SP1_PROVER=mock makes it: it proves nothing");
+    throw new Malformed(
+      "the proof is empty, and proves nothing: check that the prover isn't running with SP1_PROVER=mock",
+    );
   }
   refuseOtherWrap(wrap.title, selectorOf(proof));
   const { version, body } = selectVersion("SP1", wrap.versions, program.versions, proof, wrap.title);
   const head = version.vk_root === undefined ? 0 : 3 * WORD_BYTES;
-  requireLength(body, head + wrap.proof_bytes, `a proof of SP1 ${version.version}`);
+  requireLength(body, head + wrap.proof_bytes, `an SP1 ${version.version} proof`);
 
   const digest = sha256(values);
   const signals = [BigInt(program.program_vkey), bytesToField(digest) & DIGEST_MASK];
   if (version.vk_root !== undefined) {
     const [exitCode, vkRoot, nonce] = [wordAt(body, 0), wordAt(body, 1), wordAt(body, 2)].map(bytesToHex);
     if (BigInt(`0x${exitCode}`) !== 0n) {
-      throw new Malformed(`the program failed: its exit code is ${BigInt(`0x${exitCode}`)}`);
+      throw new Malformed(`the program failed with exit code ${BigInt(`0x${exitCode}`)}`);
     }
-    if (vkRoot !== version.vk_root) throw new Malformed(`the vk root is not that of SP1 ${version.version}`);
+    if (vkRoot !== version.vk_root) throw new Malformed(`the vk root does not match SP1 ${version.version}`);
     signals.push(0n, BigInt(`0x${vkRoot}`), BigInt(`0x${nonce}`));
   }
   requireCondition(condition, values, digest, "public_values");
@@ -111,6 +115,6 @@ function refuseOtherWrap(accepted: string, selector: string): void {
     {};
   if (title === accepted) return;
   throw new Malformed(
-    `the proof is a ${title} wrap, and the circuit accepts ${accepted}: prove with ${accepted}, or register a new name with "wrap":"${title.toLowerCase()}"`,
+    `the proof is a ${title} wrap, but the circuit accepts ${accepted}: prove with ${accepted}, or register a new name with "wrap":"${title.toLowerCase()}"`,
   );
 }

@@ -5,7 +5,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import * as z from "zod";
 import { readBytes } from "../../bytes.ts";
-import { Malformed } from "../../malformed.ts";
+import { StatementMismatch } from "../../malformed.ts";
 
 export const PUBLIC_VALUES_BYTES_MAX = 256_000;
 /** A longer beginning is stored with each task; a hash of everything costs 32 bytes. */
@@ -17,8 +17,8 @@ export type PublicValuesCondition = { readonly sha256: string } | { readonly pre
 const hexadecimal = (max: number) =>
   z
     .string()
-    .max(2 + 2 * max, { error: `must have at most ${max} bytes` })
-    .regex(/^0x[0-9a-fA-F]*$/, { error: 'must be "0x" and hexadecimal digits' })
+    .max(2 + 2 * max, { error: `must be at most ${max} bytes` })
+    .regex(/^0x[0-9a-fA-F]*$/, { error: 'must be "0x" followed by hexadecimal digits' })
     .refine((text) => text.length % 2 === 0, { error: "must have an even number of digits" })
     .toLowerCase();
 
@@ -28,7 +28,7 @@ export const expectedPublicValues = z.union(
     z.strictObject({
       sha256: z
         .string()
-        .regex(/^(?:0x)?[0-9a-fA-F]{64}$/, { error: "must have 64 hexadecimal digits" })
+        .regex(/^(?:0x)?[0-9a-fA-F]{64}$/, { error: "must be 64 hexadecimal digits" })
         .toLowerCase(),
     }),
     z.strictObject({ prefix: hexadecimal(PREFIX_BYTES_MAX) }),
@@ -48,7 +48,7 @@ export function conditionOf(expected: z.output<typeof expectedPublicValues>): Pu
   return { sha256: bytesToHex(sha256(readBytes(expected.equals, "equals", PUBLIC_VALUES_BYTES_MAX))) };
 }
 
-/** Throws `Malformed` where the condition is not met. `digest` is SHA-256 of the values. */
+/** Throws `StatementMismatch` where the condition is not met. `digest` is SHA-256 of the values. */
 export function requireCondition(
   condition: PublicValuesCondition | undefined,
   values: Uint8Array,
@@ -57,13 +57,12 @@ export function requireCondition(
 ): void {
   if (condition === undefined) return;
   if ("sha256" in condition) {
-    if (bytesToHex(digest) !== condition.sha256) throw new Malformed(`${name}: SHA-256 is not the task's`);
+    if (bytesToHex(digest) !== condition.sha256)
+      throw new StatementMismatch(`the SHA-256 of ${name} does not match the task's expect`);
     return;
   }
   const length = (condition.prefix.length - 2) / 2;
   if (`0x${bytesToHex(values.subarray(0, length))}` !== condition.prefix) {
-    throw new Malformed(
-      `${name}: the first ${length === 1 ? "byte is" : `${length} bytes are`} not the task's`,
-    );
+    throw new StatementMismatch(`${name} does not start with the task's ${length}-byte expect.prefix`);
   }
 }

@@ -20,7 +20,7 @@ import { defaultVersions, type WrapVersion } from "./wrap.ts";
 /** 32 bytes as "0x" and 64 digits, as programs and images are named. */
 export const programId = z
   .string()
-  .regex(/^0x[0-9a-fA-F]{64}$/, { error: 'must be "0x" and 64 hexadecimal digits' })
+  .regex(/^0x[0-9a-fA-F]{64}$/, { error: 'must be "0x" followed by 64 hexadecimal digits' })
   .toLowerCase();
 
 export const acceptedVersions = z
@@ -89,9 +89,9 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
     verifier: (definition) =>
       function* (statement, { proof, public_inputs }) {
         const accepted = yield* zkvm.verify(definition, statement.public_values, proof);
-        const reason =
+        const error =
           public_inputs === undefined ? undefined : difference(public_inputs, accepted.public_inputs);
-        if (reason !== undefined) throw new Malformed(reason);
+        if (error !== undefined) throw error;
         return accepted;
       },
   };
@@ -106,7 +106,7 @@ function programStatement({ input, expect }: TaskRequest): RegisteredStatement {
   if (namesFile(input) && !inputFile.safeParse(input).success) {
     throw new InvalidField(
       "input",
-      `names a file, so it must have an https url, its sha256 (64 hexadecimal digits in lower case), its bytes (at most ${INPUT_BYTES_MAX}), and no other field`,
+      `refers to a file, so it must have exactly these fields: url (https), sha256 (64 lowercase hexadecimal digits) and bytes (at most ${INPUT_BYTES_MAX})`,
     );
   }
   if (expect === undefined) return { public_inputs: [] };
@@ -124,14 +124,14 @@ function checkVersions(
   chosen: readonly string[] | undefined,
 ): Findings {
   const warnings = [
-    "The prover chooses the input of the program: let the program begin its public values with a hash of its input, " +
+    "A prover could run the program on a different input. Have the program start its public values with a hash of its input, " +
       "and pin that with `expect.prefix` in each task.",
   ];
   for (const version of new Set(chosen)) {
     const found = known.find((entry) => entry.version === version);
     if (found === undefined) {
       const list = known.map((entry) => entry.version).join(", ");
-      throw new Malformed(`${system} ${version} is not a known version of its proofs: choose from ${list}`);
+      throw new Malformed(`${system} ${version} is not a supported proof version: choose from ${list}`);
     }
     if (found.caution !== undefined) warnings.push(`${system} ${version}: ${found.caution}.`);
   }

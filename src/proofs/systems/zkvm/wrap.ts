@@ -60,14 +60,14 @@ export function selectVersion<Version extends WrapVersion<unknown>>(
   if (version === undefined) {
     const known = versions.map((entry) => `0x${entry.selector} (${entry.version})`).join(", ");
     throw new Malformed(
-      `unknown selector 0x${selector}: the known versions of ${system} have ${known} for a ${wrap} wrap`,
+      `unknown selector 0x${selector}: the supported versions of ${system} use ${known} for a ${wrap} wrap`,
     );
   }
   const usable = accepted ?? defaultVersions(versions);
   if (!usable.includes(version.version)) {
     const why = version.caution === undefined ? "" : ` (${version.caution})`;
     throw new Malformed(
-      `the proof is of ${system} ${version.version}${why}, and the circuit accepts ${usable.join(", ")}`,
+      `the proof comes from ${system} ${version.version}${why}, but the circuit accepts ${usable.join(", ")}`,
     );
   }
   return { version, body: proof.subarray(SELECTOR_BYTES) };
@@ -76,7 +76,7 @@ export function selectVersion<Version extends WrapVersion<unknown>>(
 export function requireLength(body: Uint8Array, expected: number, what: string): void {
   if (body.length !== expected) {
     throw new Malformed(
-      `${what} has ${expected + SELECTOR_BYTES} bytes, and this one has ${body.length + SELECTOR_BYTES}`,
+      `${what} must be ${expected + SELECTOR_BYTES} bytes, but this one is ${body.length + SELECTOR_BYTES}`,
     );
   }
 }
@@ -117,7 +117,7 @@ export function readProof(
 ): { readonly proof: Uint8Array; readonly values: Uint8Array } {
   const fields = typeof proof === "object" && proof !== null ? proof : {};
   if (Object.keys(fields).sort().join() !== [proofField, valuesField].sort().join()) {
-    throw new Malformed(`the proof is not an object with the fields ${proofField} and ${valuesField}`);
+    throw new Malformed(`the proof must be an object with the fields ${proofField} and ${valuesField}`);
   }
   const { [proofField]: bytes, [valuesField]: values } = fields as Record<string, unknown>;
   return {
