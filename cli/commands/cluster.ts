@@ -3,7 +3,6 @@ import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import type { Overview } from "../../src/api/overview.ts";
-import { reworded } from "../../src/api/wording.ts";
 import type { Client } from "../../src/client/index.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { printable } from "../../src/telemetry/printable.ts";
@@ -26,8 +25,7 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
       (isOnHosts(members) ? address : region) ?? "",
       match_index === null ? "" : String(match_index),
     ];
-    if (view === undefined || !("health" in view))
-      return [node_id, reworded(view?.trouble ?? role), "", "", ...known];
+    if (view === undefined || !("health" in view)) return [node_id, view?.trouble ?? role, "", "", ...known];
     const { raft, status } = view.health;
     // The new replica of this name answers. The old one is a member until the new one is promoted.
     const isReplaced = role !== "learner" && raft.role === "learner";
@@ -89,10 +87,10 @@ async function showCluster({
     const overview = await clientAt(shown.url)
       .overview()
       .catch(() => undefined);
-    print(reworded(summary));
+    print(summary);
     printCluster(shown, warnings, overview?.fleet);
   }
-  if (check && summary !== "healthy") throw new Problem(`The cluster is ${printable(reworded(summary))}.`);
+  if (check && summary !== "healthy") throw new Problem(`The cluster is ${printable(summary)}.`);
 }
 
 function printCluster(
@@ -105,12 +103,11 @@ function printCluster(
     console.log(`${pools} ${pools === 1 ? "pool" : "pools"} active, ${busy} of ${slots} slots busy`);
   }
   if (group.voters !== undefined && health.status !== "unhealthy") console.log(toleranceLine(group));
-  for (const warning of [...warnings, ...group.warnings]) print(`warning: ${reworded(warning)}`);
+  for (const warning of [...warnings, ...group.warnings]) print(`warning: ${warning}`);
   for (const view of replicas) {
     const reason = "health" in view ? view.health.reason : undefined;
     // The first line has the reason of the whole cluster.
-    if (typeof reason === "string" && reason !== health.reason)
-      print(`warning: ${view.name}: ${reworded(reason)}`);
+    if (typeof reason === "string" && reason !== health.reason) print(`warning: ${view.name}: ${reason}`);
   }
   console.log();
   const place = isOnHosts(group.members) ? "ADDRESS" : "REGION";

@@ -100,9 +100,8 @@ const DEFAULT_HTTP_HINTS: Partial<Record<ProblemCode, string>> = {
   "task-not-found":
     "check the ID, or list your tasks with GET /api/v1/tasks; finished tasks are deleted after the retention period",
   "proof-not-found":
-    "GET /api/v1/tasks/{task_id}?wait=30 waits for the task to finish, and shows its error if it failed",
-  "worker-unknown":
-    "GET /api/v1/workers lists the workers, and PUT /api/v1/workers/{worker_id} registers one",
+    "GET /api/v1/tasks/{task_id}?wait=25 waits for the task to finish, and shows its error if it failed",
+  "worker-unknown": "GET /api/v1/workers lists the workers, and POST /api/v1/workers registers one",
   "token-unknown": "GET /api/v1/tokens lists the tokens",
 };
 

@@ -4,11 +4,9 @@ import * as z from "zod";
 /** The largest number of keys that a worker can announce. */
 export const RECIPIENTS_MAX = 16;
 
-export const recipient = z
-  .string()
-  .regex(/^age1[02-9ac-hj-np-z]{58}$/, {
-    error: "must be an age X25519 recipient (a public key that starts with age1)",
-  });
+export const recipient = z.string().regex(/^age1[02-9ac-hj-np-z]{58}$/, {
+  error: "must be an age X25519 recipient (a public key that starts with age1)",
+});
 
 export const sealed = z
   .strictObject({

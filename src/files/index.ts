@@ -7,7 +7,7 @@ import { s3Store } from "./s3.ts";
 import type { FileStore } from "./store.ts";
 
 export const NO_STORE =
-  "this cluster has no file store: bind an R2 bucket as FILES, or set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY";
+  'this cluster has no file store. With wrangler, add r2_buckets = [{ binding = "FILES", bucket_name = "troika-files" }] at the top of wrangler.toml (deployments will use that bucket too). Otherwise, set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY';
 
 const stores = new WeakMap<StoreSettings, FileStore>();
 

@@ -34,7 +34,7 @@ function logged(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch 
 export function refusedKey(own: ReplicaName, caller: ReplicaName, called: ReplicaName): HostMismatch {
   return logged(
     own,
-    `${called} refuses the key of ${caller}: one of them was set up with another cluster.key, unless the address leads to a wrong host`,
+    `${called} rejected the key of ${caller}: either they were set up with different cluster.key files, or the address points to the wrong host`,
   );
 }
 
@@ -45,5 +45,5 @@ export function explainCertificate(own: ReplicaName, called: ReplicaName, error:
   if (PEER_EXPIRED.test(String(error))) return expired(called);
   if (OWN_EXPIRED.test(String(error))) return expired(own);
   if (!OTHER_AUTHORITY.test(String(error))) return error;
-  return logged(own, `${called} has a certificate of another authority than the ca.pem of ${own}`);
+  return logged(own, `the certificate of ${called} was not issued by the CA in the ca.pem of ${own}`);
 }

@@ -35,7 +35,7 @@ function toleratedNow({ asleep, quorum, failures_tolerated_now, replicas }: Grou
 
 const ABSENT: Readonly<Record<string, readonly [one: string, several: string]>> = {
   "replica-stopped": ["is stopped", "are stopped"],
-  "replica-unreachable": ["does not answer", "do not answer"],
+  "replica-unreachable": ["is not responding", "are not responding"],
   "storage-lost": ["has lost its storage: replace it", "have lost their storage: replace them"],
 };
 
@@ -44,7 +44,7 @@ function weaknessOf({ replicas, voters = replicas.length, configured, warnings }
   const absent = replicas.filter((replica) => !("role" in replica));
   if (absent.length > 0) {
     const [first, ...others] = new Set(absent.map(({ problem = "" }) => problem));
-    const words = (others.length === 0 && ABSENT[first ?? ""]) || ["does not take part", "do not take part"];
+    const words = (others.length === 0 && ABSENT[first ?? ""]) || ["is unavailable", "are unavailable"];
     return `${names(absent)} ${words[absent.length === 1 ? 0 : 1]}`;
   }
   const learners = replicas.filter((replica) => "role" in replica && replica.role === "learner");
@@ -55,10 +55,10 @@ function weaknessOf({ replicas, voters = replicas.length, configured, warnings }
   if (voters < configured) return `${voters} of ${configured} replicas are members: add another one`;
   for (const replica of replicas) {
     if (!("role" in replica)) continue;
-    if (replica.role === "candidate") return `${replica.node_id} finds no leader`;
+    if (replica.role === "candidate") return `${replica.node_id} cannot find a leader`;
     const silent_ms = replica.heard_ms_ago ?? 0;
     if (!replica.asleep && silent_ms >= SILENT_MS)
-      return `${replica.node_id} has heard nothing from the leader for ${Math.round(silent_ms / 1_000)} s`;
+      return `${replica.node_id} has not heard from the leader for ${Math.round(silent_ms / 1_000)} s`;
   }
   return warnings[0] ?? "a replica has not caught up yet";
 }

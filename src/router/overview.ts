@@ -109,7 +109,7 @@ type GroupFacts = Omit<Overview, "now" | "version" | "cluster_id" | "replicas" |
 function groupOf(reported: readonly Reported[], configured: number, separate: boolean): GroupFacts {
   const reports = reported.flatMap(({ seen }) => (seen.ok ? [seen.value] : []));
   const [source] = reports.toSorted(bestFirst);
-  if (source === undefined) return { asleep: false, warnings: ["no replica answers"] };
+  if (source === undefined) return { asleep: false, warnings: ["no replica is responding"] };
   const { leadership, replica, cluster } = source;
   const { quorum = 1 } = cluster;
   // A replica that was restarted is idle too. Only a majority can say that the cluster is.
@@ -122,6 +122,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
     voters,
     quorum: cluster.quorum,
     refusals: cluster.refusals,
+    unresponsive: cluster.unresponsive,
     failures_tolerated_now,
     workers,
     capacity,

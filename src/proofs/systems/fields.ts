@@ -13,12 +13,9 @@ export const RUNTIME_MS_MAX = 7 * 24 * 3_600_000;
 
 const LOOPBACK = /^(?:localhost|127(?:\.[0-9]{1,3}){3}|\[::1\])$/;
 
-const artifactUrl = z
-  .string()
-  .max(URL_LENGTH_MAX)
-  .refine(isDownloadable, {
-    error: "must be an https URL without credentials (http is allowed only for localhost)",
-  });
+const artifactUrl = z.string().max(URL_LENGTH_MAX).refine(isDownloadable, {
+  error: "must be an https URL without credentials (http is allowed only for localhost)",
+});
 
 const artifact = z.strictObject({
   url: artifactUrl,

@@ -49,7 +49,7 @@ export class Identity {
   /** Why this replica is not a member of the group. */
   #waiting: Waiting = {
     code: "not-founded",
-    reason: "the founding has begun",
+    reason: "the cluster is bootstrapping",
   };
   #discovering = false;
   #discoveredAt = Number.NEGATIVE_INFINITY;
@@ -74,8 +74,8 @@ export class Identity {
     const former = store.state("former");
     if (former && !this.#founding) {
       const reason =
-        `removed: this replica took part in founding ${former.founding_id} as incarnation ${former.incarnation}; ` +
-        "an operator may add it again";
+        `removed: this replica was part of cluster ${former.founding_id} as incarnation ${former.incarnation}; ` +
+        "an operator can add it again";
       this.#waiting = { code: "removed", reason };
     }
   }
@@ -165,8 +165,8 @@ export class Identity {
     }
     if (await marker?.isInvited()) {
       const reason =
-        "this host was invited into a cluster, so it founds none; repeat `hosts install` with an invitation, " +
-        "or restore the cluster if no majority is left: see docs/hosts.md";
+        "this host was invited to an existing cluster, so it won't bootstrap a new one. Rerun `troika hosts install` with an invitation, " +
+        "or restore the cluster if it has lost quorum: see docs/hosts.md";
       return { code: "storage-lost", reason };
     }
     const reason = await claim();
@@ -175,7 +175,7 @@ export class Identity {
 
   /** A member of a group has sent the founding of that group. */
   receiveFounding({ known_as, ...founding }: FoundingMessage): void {
-    checkVersion("messages", "a founding", founding);
+    checkVersion("messages", "the bootstrap record", founding);
     if (this.#waiting.code === "removed" || this.#founding) return;
     // A sole founder would conclude that its own cluster has no founding, whatever its marker says.
     if (founding.cluster_id !== this.#options.configuration.cluster_id) return;
@@ -201,7 +201,7 @@ export class Identity {
     const lost = known_as !== incarnation;
     if (lost && again === undefined) {
       log(
-        `bootstrap: ${name} answers as incarnation ${incarnation}, the group knows ${known_as}: it lost its storage`,
+        `bootstrap: ${name} reports incarnation ${incarnation}, but the cluster knows it as ${known_as}, so it lost its storage`,
       );
     }
     this.#informed.set(incarnation, now() + configuration.recovery_retry_ms);
@@ -264,8 +264,8 @@ export class Identity {
   #lost(known_as: string): void {
     this.#wait(
       "storage-lost",
-      `storage lost: the group knows this replica as incarnation ${known_as}, ` +
-        "and its log is gone; an operator must replace it",
+      `storage lost: the cluster knows this replica as incarnation ${known_as}, ` +
+        "but its log is gone; an operator must replace it",
     );
   }
 

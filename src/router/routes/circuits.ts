@@ -17,7 +17,13 @@ import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { invalid, pathPart, validate } from "../../api/validation.ts";
 import { type Circuit, circuitsOf, isReservedName } from "../../proofs/index.ts";
-import { checkInSteps, circuitDefinition, immutablePart, vkHash } from "../../proofs/registered/index.ts";
+import {
+  changedParts,
+  checkInSteps,
+  circuitDefinition,
+  immutablePart,
+  vkHash,
+} from "../../proofs/registered/index.ts";
 import { hasResultFile, isVerified } from "../../proofs/systems/catalog.ts";
 import { systemNamed, systemOf } from "../../proofs/systems/index.ts";
 import { storedIds } from "../../state-machine/file-records.ts";
@@ -286,7 +292,11 @@ export const circuitRoutes: readonly Route[] = [
       const limits = { limiter: proofChecks, cluster: context.cluster };
       const verified = await verify(circuit.value, proof, signals, limits);
       if (verified.type === "too-busy") return tooBusy("proof checks");
-      return json(context, 200, withoutUndefined({ ...verified.value, proof: undefined }));
+      return json(
+        context,
+        200,
+        withoutUndefined({ ...verified.value, proof: undefined, mismatch: undefined }),
+      );
     },
   }),
 ];
