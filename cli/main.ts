@@ -1,6 +1,7 @@
 /** Runs the command line. Expected errors are shown without a stack trace. */
 
 import { getDefaultAutoSelectFamilyAttemptTimeout, setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
+import { resolveSynonyms } from "./commands/synonyms.ts";
 import manifest from "../package.json" with { type: "json" };
 import { INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
@@ -19,7 +20,8 @@ setDefaultAutoSelectFamilyAttemptTimeout(
 
 const is_only_pool = manifest.name === "troika-pool" || process.argv[1]?.endsWith("/troika-pool.js");
 // A manifest that was written for the image of the whole package names the command.
-const argv = process.argv.slice(is_only_pool && process.argv[2] === "pool" ? 3 : 2);
+const typed = process.argv.slice(is_only_pool && process.argv[2] === "pool" ? 3 : 2);
+const argv = is_only_pool ? typed : await resolveSynonyms(typed);
 const program = await (is_only_pool ? createPoolProgram() : createProgram(argv[0]));
 try {
   await run(program, argv);

@@ -1,9 +1,9 @@
 /** The list of commands. Each is defined beside its handler, and only the one that is called is loaded, because loading takes most of a short command's time. */
 import { join } from "node:path";
+import { usageMistake } from "./commands/usage-mistake.ts";
 import { Command, CommanderError, Option } from "commander";
 import { ARCHIVED, INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
-import { nearMiss } from "../src/config/near-miss.ts";
 import { VERSION } from "../src/config/version.ts";
 import { EXAMPLES } from "./commands/examples.ts";
 import { asProblem } from "./connection/errors.ts";
@@ -211,8 +211,8 @@ function verbFirst(program: Command, argv: readonly string[]): readonly string[]
   return verb === undefined ? argv : argv.toSpliced(at, 1).toSpliced(1, 0, verb.name());
 }
 
-/** Two lines about the command that `argv` calls. Its whole help would hide the error above them. */
-export function usageOf(program: Command, argv: readonly string[]): string {
+/** Finds the command or subcommand that `argv` calls, and the words of its full name. */
+function calledBy(program: Command, argv: readonly string[]): { called: Command; words: readonly string[] } {
   let called = program;
   const words = [program.name()];
   for (const word of verbFirst(program, argv)) {
@@ -221,6 +221,12 @@ export function usageOf(program: Command, argv: readonly string[]): string {
     called = next;
     words.push(word);
   }
+  return { called, words };
+}
+
+/** Two lines about the command that `argv` calls. Its whole help would hide the error above them. */
+export function usageOf(program: Command, argv: readonly string[]): string {
+  const { called, words } = calledBy(program, argv);
   return `usage: ${words.join(" ")} ${called.usage()}\nAdd --help for more.`;
 }
 
@@ -232,15 +238,7 @@ export async function run(program: Command, argv: readonly string[]): Promise<vo
     if (!(error instanceof CommanderError)) throw asProblem(error);
     if (error.exitCode === 0) return;
     if (error.code === "commander.help") throw new UsageProblem("A command is missing.");
-    const called = program.commands.find((command) => command.name() === argv[0]);
-    const [verb = ""] = called?.args ?? [];
-    const meant = nearMiss(verb, called?.commands.map((command) => command.name()) ?? []) ?? verb;
-    // Commander takes a wrong verb for an argument, if the command also works without a verb.
-    if (meant !== verb) throw new UsageProblem(`Unknown command '${verb}'. Did you mean ${meant}?`);
-    const sentence = error.message
-      .replace(/^error: (.)/, (_, first: string) => first.toUpperCase())
-      .replace(/\n\((.*)\)$/, ". $1");
-    throw new UsageProblem(sentence.endsWith("?") ? sentence : `${sentence}.`);
+    throw new UsageProblem(usageMistake(error, calledBy(program, argv).called));
   } finally {
     await releaseUploads();
   }

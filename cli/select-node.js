@@ -31,7 +31,7 @@ function shortcoming() {
 /** @returns {never} */
 function refuse(/** @type {string} */ reason) {
   console.error(
-    `troika: This is Node ${process.versions.node}, and ${reason}: install Node 24 from nodejs.org.`,
+    `troika: This is Node ${process.versions.node}, and ${reason}. Install Node 24 from nodejs.org.`,
   );
   process.exit(1);
 }
@@ -39,7 +39,7 @@ function refuse(/** @type {string} */ reason) {
 /** Fetches Node through npm, which caches it and uses the registry that the user has configured. */
 function fetchNode(/** @type {string} */ spec) {
   console.error(
-    `troika: Node ${process.versions.node} ${shortcoming()}, so npm fetches ${spec}, for Troika alone.`,
+    `troika: Node ${process.versions.node} ${shortcoming()}, so npm is downloading ${spec}. Only Troika will use it.`,
   );
   // `npx -c` would pass its command on to this call.
   const { npm_config_call: _, ...env } = process.env;
@@ -64,7 +64,9 @@ function fetchNode(/** @type {string} */ spec) {
 function privateNode() {
   const ofClone = fileURLToPath(new URL(`../node_modules/node-${SYSTEM}/bin/node`, import.meta.url));
   if (existsSync(ofClone)) return ofClone;
-  const spec = new Map(Object.entries(PRIVATE_NODES)).get(SYSTEM) ?? refuse(`Troika has none for ${SYSTEM}`);
+  const spec =
+    new Map(Object.entries(PRIVATE_NODES)).get(SYSTEM) ??
+    refuse(`Troika doesn't include a newer one for ${SYSTEM}`);
   // Asking npm takes a second, and perhaps the network, so its answer is noted.
   const note = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "troika-node", spec);
   const noted = existsSync(note) ? readFileSync(note, "utf8") : "";
@@ -103,7 +105,7 @@ function relaunch(/** @type {string} */ node) {
     pass("SIGSTOP");
     process.kill(process.pid, "SIGSTOP");
   });
-  child.on("error", ({ message }) => refuse(`${node} does not start (${message})`));
+  child.on("error", ({ message }) => refuse(`${node} failed to start (${message})`));
   child.on("exit", (code, signal) => {
     if (signal !== null) process.removeAllListeners(signal).kill(process.pid, signal);
     process.exit(code ?? 1);

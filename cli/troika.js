@@ -25,11 +25,11 @@ function enableOwnCompileCache() {
 }
 
 if (inClone && !has("../node_modules/wrangler/package.json")) {
-  console.error("troika: The packages that Troika needs are not installed: run `npm ci` first.");
+  console.error("troika: Troika's dependencies aren't installed. Run `npm ci` first.");
   process.exitCode = 1;
 } else if (!has(main)) {
   console.error(
-    "troika: The package was installed from git without its `prepare` script, which builds it: allow that script, or install the file that `npm pack` writes.",
+    "troika: The package hasn't been built, because it was installed from Git without its `prepare` script. Allow that script, or install the tarball from `npm pack`.",
   );
   process.exitCode = 1;
 } else {

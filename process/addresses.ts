@@ -1,10 +1,10 @@
-import { UsageProblem } from "./problem.ts";
+import { SettingProblem } from "./problem.ts";
 
 /**
  * The addresses of a cluster, which users separate by commas.
  *
  * @param name of the variable or flag
- * @throws {UsageProblem}
+ * @throws {SettingProblem}
  */
 export function addresses(name: string, text: string): readonly string[] {
   const urls = text
@@ -14,10 +14,21 @@ export function addresses(name: string, text: string): readonly string[] {
   for (const url of urls) {
     const protocol = URL.parse(url)?.protocol;
     if (protocol !== "http:" && protocol !== "https:") {
-      throw new UsageProblem(`${name} is "${text}", but "${url}" in it is not an http or https address.`);
+      const scheme = /^(localhost|127\.|\[::1])/.test(url) ? "http" : "https";
+      const hint =
+        /^[\w.:[\]-]+\/?$/.test(url) && URL.canParse(`${scheme}://${url}`)
+          ? ` Did you mean ${scheme}://${url}?`
+          : "";
+      throw new SettingProblem(
+        name,
+        `contains "${url}", which doesn't look like an http:// or https:// address.${hint}`,
+      );
     }
   }
   if (urls.length === 0)
-    throw new UsageProblem(`${name} is "${text}", but it must be an address or a comma list of them.`);
+    throw new SettingProblem(
+      name,
+      `is "${text}", but it must be one or more addresses, separated by commas.`,
+    );
   return urls;
 }

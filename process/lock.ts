@@ -71,7 +71,7 @@ export function takeLock(directory: string, running: Running): Lock {
       const held = readLock(file);
       if ((held !== undefined && lives(held.pid, held.started)) || attempt === 3) {
         throw new Problem(
-          `A cluster is already running on ${directory} (process ${held?.pid ?? "unknown"}, ${held?.router_url ?? "address unknown"}): end it with Ctrl-C or \`kill ${held?.pid ?? ""}\` first.`,
+          `A cluster is already running on ${directory} (process ${held?.pid ?? "unknown"}, ${held?.router_url ?? "address unknown"}). Stop it with Ctrl-C or \`kill ${held?.pid ?? ""}\` first.`,
         );
       }
       // The stale lock is moved aside before it is removed, and put back if another launcher has replaced it in between.

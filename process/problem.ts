@@ -4,8 +4,8 @@ export class Problem extends Error {
   readonly exitCode: number;
 
   constructor(sentence: string, exitCode = 1) {
-    // The sentence may end with the message of another error, which has a full stop already.
-    super(sentence.replace(/\.\.$/, "."));
+    // The sentence may end with the message of another error, which has its own final punctuation.
+    super(sentence.replace(/([.?])\.$/, "$1"));
     this.exitCode = exitCode;
   }
 }
@@ -14,5 +14,18 @@ export class Problem extends Error {
 export class UsageProblem extends Problem {
   constructor(sentence: string) {
     super(sentence, 2);
+  }
+}
+
+/** An invalid setting. The name is kept separately, so that a command can report the flag that the user typed instead. */
+export class SettingProblem extends UsageProblem {
+  readonly setting: string;
+  /** The rest of the message, such as "must be on or off." */
+  readonly complaint: string;
+
+  constructor(setting: string, complaint: string) {
+    super(`${setting} ${complaint}`);
+    this.setting = setting;
+    this.complaint = complaint;
   }
 }

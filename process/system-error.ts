@@ -8,7 +8,7 @@ const PATH_ERRORS: Readonly<Record<string, (path: string) => string>> = {
   EEXIST: (path) => `${path} already exists`,
   EACCES: (path) => `this user doesn't have permission to access ${path}`,
   EROFS: (path) => `${path} is on a read-only file system`,
-  ENOSPC: (path) => `there is no disk space left for ${path}`,
+  ENOSPC: (path) => `there is no space left on the disk for ${path}`,
 };
 
 export function isSystemError(error: unknown): error is NodeJS.ErrnoException {

@@ -5,7 +5,7 @@ import { decodeText } from "../src/api/json-file.ts";
 function jsonOf(value: unknown, place: string): unknown {
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
   if (typeof value === "number" || value instanceof Date)
-    throw new SyntaxError(`${place} is a fraction or a date, and must be a whole number or stand in quotes`);
+    throw new SyntaxError(`${place} is a fraction or a date, but must be an integer or a quoted string`);
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map((item, i) => jsonOf(item, `${place}[${i}]`));
   return Object.fromEntries(

@@ -1,11 +1,14 @@
 /** Reads one input, as the user wrote it: the fields of the circuit, or a whole request with `input` in it. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { shellWord } from "../terminal/output.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { parseToml } from "../../process/toml.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 
-const A_LIST = "must be a JSON object, and is a list";
+class InputIsArray extends SyntaxError {}
 
 export const isProverToml = (name: string): boolean => /\.toml$/i.test(name);
 
@@ -17,7 +20,7 @@ export function parseInput(source: Uint8Array | string): object {
   } catch (error) {
     throw new SyntaxError(`is not valid JSON (${error instanceof Error ? error.message : String(error)})`);
   }
-  if (Array.isArray(value)) throw new SyntaxError(A_LIST);
+  if (Array.isArray(value)) throw new InputIsArray("must be a JSON object, not an array");
   if (typeof value !== "object" || value === null || value instanceof ExactNumber)
     throw new SyntaxError("must be a JSON object");
   return value;
@@ -38,10 +41,14 @@ function contentOf(argument: string): Uint8Array | string {
   try {
     return readFileSync(argument === "-" ? 0 : argument.slice(1));
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
+    const { code } = error as NodeJS.ErrnoException;
     if (code === "EISDIR")
-      throw new UsageProblem(`${argument.slice(1)} is a folder: submit its files with --each and --out.`);
-    throw new Problem(`${argument} cannot be read: ${message}.`);
+      throw new UsageProblem(
+        `${argument.slice(1)} is a directory. To submit the files in it, use --each and --out.`,
+      );
+    throw new Problem(
+      sentence(describeError(error, argument === "-" ? "standard input" : argument.slice(1))),
+    );
   }
 }
 
@@ -52,11 +59,18 @@ export function readInput(argument: string): object {
     return argument.startsWith("@") ? parseInputFile(argument, content) : parseInput(content);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    if (/^@.*\.toml$/is.test(argument)) throw new UsageProblem(`${argument.slice(1)} ${error.message}.`);
-    const advice =
-      error.message === A_LIST || /\.(jsonl|ndjson|csv)$/i.test(argument)
-        ? "submit a file of many inputs with --each and --out"
-        : `use '{"leaves":["0x12"]}', @file, or - for standard input`;
-    throw new UsageProblem(`The input ${error.message}: ${advice}.`);
+    throw new UsageProblem(mistakeIn(argument, error));
   }
+}
+
+/** Quotes the argument only if it is a path, because anything else may be a private input. */
+function mistakeIn(argument: string, error: SyntaxError): string {
+  const file = argument.startsWith("@") ? argument.slice(1) : undefined;
+  const fact = `${file ?? "The input"} ${error.message}.`;
+  if (error instanceof InputIsArray || /\.(jsonl|ndjson|csv)$/i.test(argument))
+    return `${fact} To submit a file of many inputs, use --each FILE and --out DIR.`;
+  if (file !== undefined || argument === "-") return fact;
+  if (existsSync(argument) || /^[\w./-]+\.(json|toml)$/i.test(argument))
+    return `${argument} looks like a file name. To read the input from it, write @${shellWord(argument)}.`;
+  return `${fact} Put the JSON in single quotes, as in '{"a":"1"}', or use @FILE.`;
 }

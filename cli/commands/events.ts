@@ -14,10 +14,7 @@ interface EventsFlags extends TargetFlags {
 }
 
 async function showEvents({ after, follow, system, json, ...target }: EventsFlags): Promise<void> {
-  if (system && !follow)
-    throw new UsageProblem(
-      "--system works only with -f: the list without -f has no events about the system.",
-    );
+  if (system && !follow) throw new UsageProblem("--system requires -f.");
   const client = clientFor(target);
   const show = (place: string, text: string): void => {
     print(json ? text : `${place.padStart(8)}  ${text}`);

@@ -24,7 +24,7 @@ const actionsOf: Readonly<Record<Action, readonly FaultAction[]>> = {
 };
 
 const doneOf: Readonly<Record<Action, string>> = {
-  stop: "is stopped and refuses all requests until you start it, also after a restart of the cluster",
+  stop: "is stopped, and will reject all requests until you start it again, even if the cluster restarts",
   start: "is running again",
   restart: "was restarted from its storage",
 };
@@ -42,7 +42,7 @@ async function leader(client: Client, except: string | undefined): Promise<strin
       if (!(error instanceof ClientError)) throw error;
     }
     if (Date.now() - asked > LEADER_MS)
-      return "there is no leader, because that needs a majority of the replicas";
+      return "there is no leader, because an election needs a quorum of the replicas";
     await sleep(POLL_MS);
   }
 }
@@ -58,8 +58,7 @@ export async function setFault(action: Action, replica: string, flags: FaultFlag
   try {
     for (const fault of actionsOf[action]) await client.fault(replica, fault);
   } catch (error) {
-    if (error instanceof ClientError)
-      throw new Problem(`The command ${action} failed for ${replica}: ${error.message}`);
+    if (error instanceof ClientError) throw new Problem(`Couldn't ${action} ${replica}: ${error.message}`);
     throw error;
   }
   if (flags.json) return printJson({ replica, action });
@@ -70,9 +69,7 @@ export async function setFault(action: Action, replica: string, flags: FaultFlag
 
 export function replicaName(text: string): string {
   if (/^coordinator-\d+$/.test(text)) return text;
-  throw new UsageProblem(
-    `"${text}" is not the name of a replica: use coordinator-1, coordinator-2 and so on.`,
-  );
+  throw new UsageProblem(`"${text}" isn't a replica name. Use coordinator-1, coordinator-2 and so on.`);
 }
 
 function faultCommand(command: Command, action: Action): void {

@@ -1,5 +1,6 @@
 /** `files`: lists and deletes the files of the cluster's store. */
 import type { Command } from "commander";
+import { sentence } from "../../process/sentence.ts";
 import { Problem } from "../../process/problem.ts";
 import type { ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
@@ -49,10 +50,10 @@ async function deleteFiles(file_ids: readonly string[], flags: TargetFlags): Pro
     try {
       await files.delete(file_id);
       deleted.push(file_id);
-      if (!flags.json) print(`File ${file_id} is deleted.`);
+      if (!flags.json) print(`Deleted file ${file_id}.`);
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      failures.push(`File ${file_id} cannot be deleted: ${explained(error)}.`);
+      failures.push(`${file_id}: ${sentence(explained(error))}`);
       if (error.retryable) break;
     }
   }

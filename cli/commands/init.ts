@@ -1,6 +1,8 @@
 /** `troika init`: writes the files with which a project of the user's runs and deploys the Worker of the package. */
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
@@ -72,7 +74,7 @@ function writeProject(root: string): void {
   const obstacle = obstacleIn(root);
   if (obstacle !== undefined)
     throw new Problem(
-      `Nothing was written, because ${obstacle} exists: name a new folder, as in \`${commandLine("init queue")}\`.`,
+      `${obstacle} already exists, so nothing was written. Choose a new directory, as in \`${commandLine("init queue")}\`.`,
     );
   writeUnlessThere(join(root, CONFIGURATION), projectConfiguration());
   writeUnlessThere(join(root, ENTRY), ENTRY_TEXT);
@@ -86,11 +88,13 @@ export function initCommand(command: Command): void {
       writeProject(root);
     } catch (error) {
       if (!(error instanceof Error && "syscall" in error)) throw error;
-      throw new Problem(`The project cannot be written: ${error.message}.`);
+      throw new Problem(sentence(describeError(error)));
     }
     requireUsable(root);
     warnOfOtherConfiguration(join(root, CONFIGURATION));
-    if (!hasPackage(root)) console.log("\nInstall Troika there, from its packed file or its git URL.");
-    console.log("\nIn that folder, `npx troika start` runs the cluster, and `npx troika deploy` deploys it.");
+    if (!hasPackage(root)) console.log("\nInstall Troika there, from its tarball or Git URL.");
+    console.log(
+      "\nIn that directory, `npx troika start` runs the cluster, and `npx troika deploy` deploys it.",
+    );
   });
 }

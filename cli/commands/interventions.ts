@@ -24,8 +24,8 @@ interface ChangeFlags extends TargetFlags {
 }
 
 const DONE: Readonly<Record<Action, string>> = {
-  cancel: "cancelled",
-  retry: "queued again",
+  cancel: "canceled",
+  retry: "requeued",
   delete: "deleted",
 };
 
@@ -41,14 +41,14 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   };
   const many = dry_run || [expected_count, ...Object.values(filter)].some((value) => value !== undefined);
   if (many === (id !== undefined))
-    throw new UsageProblem("Give either the id of one task, or flags that select tasks, such as --circuit.");
+    throw new UsageProblem("Specify either one task ID or filter flags, such as --circuit or --status.");
   const client = clientFor(flags);
   if (id !== undefined) {
     const task_id = await wholeId(client, id);
     const changed = await client.tasks[action](task_id);
     return json
       ? printJson(changed ?? { task_id, deleted: true })
-      : print(`Task ${task_id} is ${DONE[action]}.`);
+      : print(`Task ${task_id} was ${DONE[action]}.`);
   }
   const request = { action, filter, dry_run, expected_count };
   const done = await withProgress("Changing tasks", (report) => changeAll(client, request, report));

@@ -1,5 +1,7 @@
 /** `key`: makes the key pair for sealed tasks. */
 import { existsSync } from "node:fs";
+import { sentence } from "../../process/sentence.ts";
+import { describeWriteError } from "../../process/system-error.ts";
 import { rm, writeFile } from "node:fs/promises";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
@@ -16,14 +18,15 @@ async function key(file: string, { json }: { readonly json: boolean }): Promise<
       async (error: NodeJS.ErrnoException) => {
         // The next call would take an empty file for an existing key.
         if (error.syscall !== "open") await rm(file, { force: true });
-        throw new Problem(`${file} cannot be written: ${error.message}.`);
+        throw new Problem(sentence(describeWriteError(error, file)));
       },
     );
   }
-  const recipients = [...(await readIdentityFile("The argument", file)).keys()];
+  const recipients = [...(await readIdentityFile("The key file", file)).keys()];
   if (json) return printJson({ file, created, recipients });
   // Standard output has only the recipients, so that a script can take them.
-  if (created) console.error(`${file} has a new secret key. Keep it out of git. Its recipient is:`);
+  if (created)
+    console.error(`Saved a new secret key to ${file}. Keep it out of Git. Its recipient (public key) is:`);
   for (const recipient of recipients) print(recipient);
 }
 

@@ -47,7 +47,7 @@ function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): st
     .sort((a, b) => b.rank - a.rank);
   const [first] = candidates;
   if (first === undefined)
-    throw new Problem(`There are no logs yet: start a cluster with \`${commandLine("start")}\`.`);
+    throw new Problem(`There are no logs yet. Start a cluster with \`${commandLine("start")}\`.`);
   return first.logs;
 }
 
@@ -67,7 +67,7 @@ async function showLogs(name: string, flags: LogsFlags): Promise<void> {
   const { TROIKA_URL } = process.env;
   if (TROIKA_URL && runningAt(stateRoot, addresses("TROIKA_URL", TROIKA_URL))?.log_directory !== directory)
     warn(
-      `this is the log of the local cluster in ${directory}, which is not running at TROIKA_URL (${TROIKA_URL})`,
+      `this is the log of the local cluster in ${directory}, not of the cluster at TROIKA_URL (${TROIKA_URL})`,
     );
   const path = join(directory, `${name}.log`);
   if (!existsSync(path)) {

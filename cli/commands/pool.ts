@@ -1,6 +1,6 @@
 /** `pool`: runs a worker pool. Each of its variables has a flag, which takes precedence. */
 import { type Command, Option } from "commander";
-import { UsageProblem } from "../../process/problem.ts";
+import { SettingProblem, UsageProblem } from "../../process/problem.ts";
 import { type ClusterChoice, withChoice } from "../connection/flags.ts";
 import { localClusters, requireRunning, trusted } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
@@ -101,9 +101,13 @@ async function pool(
   flags: PoolFlags & Readonly<Record<string, unknown>>,
 ): Promise<void> {
   if (flags.install?.startsWith("--"))
-    throw new UsageProblem("--install needs a directory from token --out.");
+    throw new UsageProblem(
+      "--install needs the directory that `troika token NAME prover --out DIR` creates.",
+    );
   if (flags.try === undefined && (input ?? flags.file) !== undefined)
-    throw new UsageProblem("An input and --file go only with --try.");
+    throw new UsageProblem(
+      "The pool accepts an input or --file only with --try. To choose what it proves, use --circuits.",
+    );
   const given = SETTINGS.flatMap(([variable, flag]) => {
     const option = new Option(flag);
     const value = flags[option.attributeName()];
@@ -122,9 +126,9 @@ async function pool(
     const { tryEntry } = await import("./pool-try.ts");
     await tryEntry(env, { subject: flags.try, input, files: flags.file ?? {} });
   } catch (error) {
-    if (!(error instanceof UsageProblem)) throw error;
-    const wrong = given.find(({ variable }) => error.message.startsWith(`${variable} `));
-    throw wrong ? new UsageProblem(wrong.flag + error.message.slice(wrong.variable.length)) : error;
+    if (!(error instanceof SettingProblem)) throw error;
+    const wrong = given.find(({ variable }) => variable === error.setting);
+    throw wrong ? new SettingProblem(wrong.flag, error.complaint) : error;
   }
 }
 

@@ -1,10 +1,12 @@
 /** `proof`: prints the proof of a task or its calldata, or saves it. */
 
 import { type Command, Option } from "commander";
+import { endedStatuses } from "../../src/api/constants.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
-import { saveOrExplain } from "../submit/result.ts";
+import { commandFor, saveOrExplain } from "../submit/result.ts";
 import { type IdentityFlag, withIdentity } from "../submit/sealing.ts";
 import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
 import { print, printJson, warn } from "../terminal/output.ts";
@@ -18,13 +20,18 @@ async function showProof(id: string, flags: ProofFlags): Promise<void> {
   const client = clientFor(flags);
   const task_id = await wholeId(client, id);
   const task = await client.tasks.get(task_id);
-  if (task.proof === undefined) throw new Problem(`Task ${task_id} is ${task.status} and has no proof.`);
+  if (task.proof === undefined) {
+    const advice = endedStatuses.has(task.status)
+      ? `For details, run \`${commandLine(`tasks ${task_id}`)}\``
+      : `To wait for it, run \`${commandFor("watch", task_id, flags)}\``;
+    throw new Problem(`Task ${task_id} has no proof, because its status is ${task.status}. ${advice}.`);
+  }
   if (flags.calldata) {
     const answer = client.tasks.proof(task_id, { file: "calldata" });
     const calldata = String(await answer).trimEnd();
     return flags.json ? printJson({ task_id, calldata }) : print(calldata);
   }
-  if (task.verified === false) warn("This result is not verified: its system is external.");
+  if (task.verified === false) warn("Troika hasn't verified this result, because its circuit is external.");
   if (flags.out === undefined) return printJson(task.proof);
   const files = await saveOrExplain(client, task, flags.out, flags);
   if (flags.json) printJson({ task_id, files });

@@ -97,24 +97,24 @@ const closed: Check = async ({ url }) => {
     await createClient({ url, retry_for_ms: 0 }).status();
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    if (error.code === "unauthorized") return "requests without a token are refused";
+    if (error.code === "unauthorized") return "requests without a token are rejected";
     throw error;
   }
-  if (isLocal(url)) return "no tokens are configured: every program on this machine has access";
-  throw new Problem("The deployment answers requests without a token: set TROIKA_TOKENS.");
+  if (isLocal(url)) return "no tokens are configured, so every program on this machine has access";
+  throw new Problem("The deployment accepts requests without a token. Set TROIKA_TOKENS to require one.");
 };
 
 const ready: Check = async ({ client, options }) => {
   await until(options.timeout_ms, async () => {
     if (await client.ready()) return true;
     const { status, reason } = await client.health();
-    return `The cluster accepts no writes, its status is ${status}: ${String(reason ?? "no leader reaches a majority")}.`;
+    return `The cluster is ${status} and isn't accepting writes: ${String(reason ?? "no leader can reach a quorum")}.`;
   });
   const { refusals, file_store_error } = await client.cluster.get();
   if (file_store_error !== undefined)
     throw new Problem(`Files cannot be stored or read, because ${printable(file_store_error)}.`);
   if (refusals !== undefined)
-    throw new Problem(`New tasks are refused, because ${printable(refusals.join("; and because "))}.`);
+    throw new Problem(`New tasks are being rejected, because ${printable(refusals.join("; and because "))}.`);
   return "the cluster accepts writes";
 };
 
@@ -148,7 +148,7 @@ const write: Check = async ({ client, known }) => {
 };
 
 const read: Check = async ({ url, token, known: { members, operation } }) => {
-  if (operation === undefined) throw new Error("the step read needs the step write");
+  if (operation === undefined) throw new Error("the read step depends on the write step");
   for (const member of members) {
     const own = `${url}/replicas/${member}`;
     const { log_index } = await clientAt(own, token).operations.get(operation.id);
@@ -170,10 +170,10 @@ const events: Check = async ({ client }) => {
   } catch (error) {
     if (!signal.aborted) throw error;
     throw new Problem(
-      `A stream brought no event in ${EVENT_MS / 1_000} s. Let your proxy pass answers on at once, in nginx with proxy_buffering off.`,
+      `No event arrived on the stream within ${EVENT_MS / 1_000} s. Turn off response buffering in your proxy (in nginx, proxy_buffering off).`,
     );
   }
-  return "a stream brought a new event";
+  return "a new event arrived on the stream";
 };
 
 /** Only the beginning of an upload tells the size of a part. */
@@ -197,7 +197,8 @@ const file: Check = async (deployment) => {
     const returned = await buffer(client.files.read(file_id, retries)).catch((error: Error) => error);
     if (returned instanceof Buffer && bytes.equals(returned)) continue;
     await files.delete(file_id, retries).catch(() => undefined);
-    const reason = returned instanceof Error ? printable(returned.message) : "it came back with other bytes";
+    const reason =
+      returned instanceof Error ? printable(returned.message) : "the download differs from the upload";
     throw new Problem(`File ${file_id} was stored, but cannot be read${where}: ${reason}.`);
   }
   try {
@@ -205,7 +206,7 @@ const file: Check = async (deployment) => {
   } catch (error) {
     // For minutes after a deployment, a replica can still run the release before.
     if (!(error instanceof ClientError) || error.code !== "version-unknown") throw error;
-    return "a file was stored and read; it goes when its hold ends";
+    return "a file was stored and read; it will be deleted when its hold expires";
   }
   return "a file was stored, read and deleted";
 };
@@ -230,7 +231,7 @@ const proof: Check = async ({ client, options, known }) => {
 function requireWholeTask({ circuit, input, file, seal, proof }: SmokeOptions): void {
   if ((input ?? file ?? seal) !== undefined) required(circuit, "flag --circuit");
   if (circuit === undefined) return;
-  if (!proof) throw new UsageProblem("--circuit does not go with --no-proof.");
+  if (!proof) throw new UsageProblem("--circuit can't be used with --no-proof.");
   if (file === undefined) required(input, "flag --input");
 }
 
@@ -241,7 +242,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
   const plain = urls.find((each) => !isLocal(each) && !each.startsWith("https://"));
   if (plain !== undefined)
     throw new Problem(
-      `${plain} is not https, so the token would be sent without encryption: use an https address.`,
+      `${plain} doesn't use HTTPS, so the token would be sent without encryption. Use an https:// address.`,
     );
   const token = currentToken();
   const all = urls.map((each) => ({ url: each, client: clientAt(each, token) }));
@@ -267,7 +268,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
       skipped.push(name);
       terminal.step(
         name,
-        "skipped: the cluster has no file store, so it takes no uploads and no external circuits",
+        "skipped: the cluster has no file store, so it doesn't support uploads or external circuits",
       );
       continue;
     }

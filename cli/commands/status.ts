@@ -8,7 +8,7 @@ import { roleOf } from "../cluster/replica-role.ts";
 import { workerTable } from "../cluster/worker-table.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { requireRunning } from "../connection/running.ts";
-import { clientFor, explained, orProblem, urlOf } from "../connection/target.ts";
+import { clientFor, explained, urlOf } from "../connection/target.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 
@@ -54,7 +54,7 @@ function replicaRow(report: ReplicaReport, all: readonly Health[]): readonly str
 async function membersOf(
   client: Client,
 ): Promise<readonly { readonly name: string; readonly url: string }[]> {
-  const { members } = await orProblem("The cluster has no status", client.cluster.get());
+  const { members } = await client.cluster.get();
   return members.map(({ node_id }) => ({ name: node_id, url: `/replicas/${node_id}` }));
 }
 
@@ -78,7 +78,7 @@ async function showStatus(target: TargetFlags): Promise<void> {
   );
   console.log();
   if (typeof workers === "string") {
-    print(`The workers cannot be listed: ${workers}`);
+    print(`The list of workers is unavailable: ${workers}`);
     return;
   }
   console.log(workerTable(workers));

@@ -1,10 +1,11 @@
 /** `submit`: submits a task and follows it, or hands many inputs to `submit/each.ts`. */
 
 import { resolve } from "node:path";
+import { commandLine } from "../../process/installation.ts";
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { readInput } from "../circuits/input.ts";
-import { required, type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
+import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
 import { type InputOptions, submitInput } from "../submit/one.ts";
 import { type TaskFlags, withTaskFlags } from "../submit/request.ts";
 import { type SealFlags, withSealFlags } from "../submit/sealing.ts";
@@ -50,32 +51,48 @@ async function run(
 ): Promise<void> {
   const { each, asFile } = flags;
   if (flags.name !== undefined && each !== undefined)
-    throw new UsageProblem("--name is for one task, and --each names each task after its input. Use --tag.");
+    throw new UsageProblem(
+      "--name can't be used with --each, which names each task after its input. Use --tag instead.",
+    );
   if (flags.name !== undefined && flags.seal !== undefined)
-    throw new UsageProblem("A sealed task has no name, so --name does not go with --seal. Use --tag.");
-  if (asFile !== undefined) required(each, "flag --each with the folder for --as-file");
+    throw new UsageProblem(
+      "--name can't be used with --seal, because sealed tasks have no names. Use --tag instead.",
+    );
+  if (asFile !== undefined && each === undefined)
+    throw new UsageProblem("--as-file requires --each DIR, the directory of files to submit.");
   if (asFile !== undefined && Object.hasOwn(flags.file ?? {}, asFile))
-    throw new UsageProblem(`--as-file and --file both have the name ${asFile}.`);
+    throw new UsageProblem(`--as-file and --file both use the name ${asFile}. Rename one of them.`);
   if (asFile !== undefined && flags.out !== undefined && resolve(flags.out) === resolve(each ?? ""))
-    throw new UsageProblem("A result has the name of its file, so --out must be another folder than --each.");
+    throw new UsageProblem(
+      "--out and --each must be different directories, because each result is named after its input file.",
+    );
   if (each !== undefined) {
     if (input !== undefined && asFile === undefined)
-      throw new UsageProblem("--each takes one file or folder, and no other input.");
-    if (flags.wait) required(flags.out, "flag --out with the folder for the results");
-    if (flags.seal !== undefined) required(flags.out, "flag --out with the folder for the journal");
+      throw new UsageProblem(
+        "--each takes a single file or directory, and can't be combined with another input.",
+      );
+    if (flags.wait && flags.out === undefined)
+      throw new UsageProblem(
+        "--each requires --out DIR for the results. To submit without saving them, add --no-wait.",
+      );
+    if (flags.seal !== undefined && flags.out === undefined)
+      throw new UsageProblem(
+        "--each with --seal requires --out DIR, where it records which inputs it has submitted.",
+      );
     const isLimited = command.getOptionValueSource("timeout") !== "default";
     const timeout_ms = isLimited ? flags.timeout * 1_000 : undefined;
     const { submitEach } = await import("../submit/each.ts");
     return submitEach({ ...flags, circuit, each, input, timeout_ms });
   }
   if (flags.out !== undefined && !flags.wait)
-    throw new UsageProblem("--out needs the result, so it does not go with --no-wait.");
-  return submit({
-    ...flags,
-    circuit,
-    input: required(input ?? ((flags.file ?? flags.after) && "{}"), "input"),
-    timeout_ms: flags.timeout * 1_000,
-  });
+    throw new UsageProblem(
+      `--out can't be used with --no-wait. To save the result later, run \`${commandLine("watch TASK_ID --out DIR")}\`.`,
+    );
+  if ((input ?? flags.file ?? flags.after) === undefined)
+    throw new UsageProblem(
+      "The input is missing. After the circuit's name, pass JSON, @FILE, or - for standard input.",
+    );
+  return submit({ ...flags, circuit, input: input ?? "{}", timeout_ms: flags.timeout * 1_000 });
 }
 
 export function submitCommand(command: Command): void {

@@ -161,7 +161,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
     ]),
   );
   if (page.next_cursor !== undefined)
-    console.log("There are more tasks: increase --limit, or filter them with --status.");
+    console.log("There are more tasks. Increase --limit, or filter them with --status.");
 }
 
 export function tasksCommand(command: Command): void {

@@ -43,7 +43,7 @@ function progress(json: boolean): (word: string, text: string) => void {
 function describe(task: TaskAnswer): string {
   const { waiting, error } = task;
   if (waiting !== undefined && waiting.for !== "proof") {
-    const next = waiting.until && `It is tried by ${waiting.until}.`;
+    const next = waiting.until && `It will be tried by ${waiting.until}.`;
     return [waiting.reason, next, task.status === "pending" && error && `Last error: ${headline(error)}`]
       .filter(Boolean)
       .join(" ");
@@ -57,17 +57,17 @@ function describe(task: TaskAnswer): string {
     case "pending":
       if (task.paused) return `waiting until the circuit ${task.circuit} is resumed`;
       if (task.unmatched)
-        return `no worker has what the task needs: ${JSON.stringify(task.requires ?? "files")}`;
+        return `no worker meets the task's requirements: ${JSON.stringify(task.requires ?? "files")}`;
       return task.error === undefined
         ? "waiting for a worker"
         : `waiting for the next attempt: ${headline(task.error)}`;
     case "assigned":
     case "in_progress": {
-      const done = task.progress === undefined ? "" : `, about ${Math.round(100 * task.progress)} % done`;
+      const done = task.progress === undefined ? "" : `, about ${Math.round(100 * task.progress)}% done`;
       const { attempt = 1, attempts_spent, max_attempts } = task;
       const limit =
         attempt > attempts_spent + 1
-          ? `, with ${attempts_spent} of ${max_attempts} spent`
+          ? `, with ${attempts_spent} of ${max_attempts} used`
           : ` of ${max_attempts}`;
       return `${task.worker_id ?? "a worker"}, attempt ${attempt}${limit}${done}`;
     }
@@ -94,14 +94,14 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
   function endIfLate(state: string): void {
     if (Date.now() < deadline) return;
     throw new Problem(
-      `Task ${task_id} ${state}: continue with \`${commandFor("watch", task_id, options)}\`.`,
+      `Task ${task_id} ${state}. To keep waiting, run \`${commandFor("watch", task_id, options)}\`.`,
     );
   }
   for (;;) {
     const task = await taskOrOutage(client, task_id);
     if (task instanceof ClientError) {
       show("unknown", explained(task));
-      endIfLate(`cannot be watched, because ${explained(task)} (${task.code})`);
+      endIfLate(`has an unknown status, because ${explained(task)} (${task.code})`);
       await pause(1_000 * POLL_S, undefined);
       continue;
     }
@@ -131,7 +131,7 @@ async function conclude(client: Client, task: TaskAnswer, options: WatchOptions)
   if (status !== "completed") {
     const error = await errorWithCause(client, task);
     const reason = error === undefined ? "" : `: ${linesOf(error).join("\n  ")}`;
-    throw new Problem(`Task ${titleOf(task)} ended as ${status}${reason}.`);
+    throw new Problem(`Task ${titleOf(task)} ${status === "cancelled" ? "was canceled" : status}${reason}.`);
   }
   const saved = out === undefined ? undefined : await saveOrExplain(client, task, out, options);
   if (json) return;
@@ -156,7 +156,7 @@ function summary(task: TaskAnswer, saved: readonly string[] | undefined): readon
     ["circuit", task.circuit],
     ...(task.merkle_root === undefined ? [] : [["merkle_root", task.merkle_root] as const]),
     ["public_inputs", `[${inputs}]`],
-    ...(files ?? [["proof", `GET /api/v1/tasks/${task.task_id}/proof`]]),
+    ...(files ?? [["proof", commandLine(`proof ${task.task_id}`)]]),
   ];
 }
 

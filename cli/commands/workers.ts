@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { LIST } from "./synonyms.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import type { Client } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
@@ -18,7 +19,8 @@ async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
 async function showWorkers(worker_id: string | undefined, { json, ...target }: TargetFlags): Promise<void> {
   const client = clientFor(target);
   const items = await allWorkers(client);
-  if (worker_id === undefined) return json ? printJson({ items }) : console.log(workerTable(items));
+  if (worker_id === undefined || (LIST.includes(worker_id) && !byPool(items).has(worker_id)))
+    return json ? printJson({ items }) : console.log(workerTable(items));
   // A pool that proves only with commands has no worker of its own id.
   const pool = byPool(items).get(worker_id);
   if (json && pool?.every((worker) => worker.worker_id !== worker_id)) return printJson({ items: pool });
@@ -37,6 +39,6 @@ export function drainCommand(command: Command): void {
     .action(async (worker_id: string, flags: TargetFlags) => {
       await clientFor(flags).workers.drain(worker_id);
       if (flags.json) printJson({ worker_id, draining: true });
-      else print(`${worker_id} finishes its tasks and gets no new ones.`);
+      else print(`${worker_id} will finish its current tasks, and won't receive new ones.`);
     });
 }

@@ -51,11 +51,13 @@ export function requireRunning(stateRoot: string, replicas: ReplicaCount | undef
   const [only] = running;
   if (only === undefined) {
     const which = replicas === undefined ? "" : ` with --replicas ${replicas}`;
-    throw new Problem(`No local cluster is running${which}: start one with \`${commandLine("start")}\`.`);
+    throw new Problem(
+      `No local cluster is running${which}. Start one with \`${commandLine("start")}\`, or set TROIKA_URL to use a different cluster.`,
+    );
   }
   if (running.length > 1) {
     throw new Problem(
-      `Several local clusters are running: select one with --replicas ${running.map(({ members }) => members.length).join(" or ")}.`,
+      `Several local clusters are running. Select one with --replicas ${running.map(({ members }) => members.length).join(" or ")}.`,
     );
   }
   return trusted(only);

@@ -1,5 +1,7 @@
 /** Files on the command line: `name=PATH`, and uploads and downloads that show their progress. */
 import { statSync } from "node:fs";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { homedir } from "node:os";
 import { InvalidArgumentError } from "commander";
 import { Problem } from "../../process/problem.ts";
@@ -14,15 +16,15 @@ export type NamedPaths = Readonly<Record<string, string>>;
 /** Parses one `name=PATH` of a flag that can be repeated. A wrong path is refused before any other file is uploaded. */
 export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
   const [, name = "", given = ""] = /^([^=]*)=(.+)$/s.exec(text) ?? [];
+  if (given === "") throw new InvalidArgumentError("Use the form NAME=PATH, such as input=input.json.");
   if (!FILE_NAME.test(name))
-    throw new InvalidArgumentError(
-      "It must be name=PATH, with a name of lower-case letters, digits, - or _.",
-    );
-  if (Object.hasOwn(before, name)) throw new InvalidArgumentError(`The name ${name} is given twice.`);
+    throw new InvalidArgumentError("The name must consist of lowercase letters, digits, - and _.");
+  if (Object.hasOwn(before, name)) throw new InvalidArgumentError(`The name ${name} is used twice.`);
   // Most shells leave a tilde after "=" as it is.
   const path = given.replace(/^~(?=\/)/, homedir);
-  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true)
-    throw new InvalidArgumentError("There is no regular file with this path.");
+  const found = statSync(path, { throwIfNoEntry: false });
+  if (!found?.isFile())
+    throw new InvalidArgumentError(`${path} ${found ? "isn't a regular file" : "doesn't exist"}.`);
   return { ...before, [name]: path };
 }
 
@@ -39,7 +41,7 @@ export async function transfer(
     noteUpload(file.file_id);
     return file;
   } catch (error) {
-    throw error instanceof ClientError ? error : new DiskProblem(`${path}: ${(error as Error).message}.`);
+    throw error instanceof ClientError ? error : new DiskProblem(sentence(describeError(error, path)));
   }
 }
 
@@ -47,7 +49,7 @@ export async function uploadAll(client: Client, paths: NamedPaths): Promise<Reco
   const files: Record<string, StoredFile> = {};
   for (const [name, path] of Object.entries(paths))
     files[name] = await orProblem(
-      `${path} cannot be uploaded`,
+      `${path} wasn't uploaded`,
       transfer(path, (options) => client.files.upload(path, options)),
     );
   return files;

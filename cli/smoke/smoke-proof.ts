@@ -29,7 +29,7 @@ async function submitSample(client: Client): Promise<Submission> {
   const { workers } = await client.health();
   if (workers.active === 0) {
     throw new Problem(
-      `No worker is active, so no task can be proved: start one with \`${commandLine("pool")}\`, with this TROIKA_URL and a TROIKA_TOKEN that has the role prover, or skip this step with --no-proof.`,
+      `No worker is active. Start a pool with \`${commandLine("pool")}\`, using this TROIKA_URL and a prover token, or skip this step with --no-proof.`,
     );
   }
   return client.tasks.submit(SAMPLE, { leaves: [`0x${randomBytes(16).toString("hex")}`, "0x01"] });
@@ -43,7 +43,7 @@ function whyUnproved(
   if (hasEnded(status)) return `Task ${task_id} is ${status}${cause}`;
   const advice =
     circuit === undefined && waiting?.for === "worker"
-      ? "Prove a circuit of your own with --circuit and --input."
+      ? "Use --circuit and --input to test one of your own circuits."
       : "To wait longer, raise --timeout.";
   return [`Task ${task_id} is ${status} after ${timeout_ms / 1_000} s${cause}`, waiting?.reason, advice]
     .filter(Boolean)
@@ -57,7 +57,7 @@ async function awaited(client: Client, task_id: string, timeout_ms: number): Pro
     return await client.tasks.wait(task_id, { timeout_ms, signal });
   } catch (error) {
     if (!(error instanceof ClientError) && !signal.aborted) throw error;
-    return `The wait for task ${task_id} has ended: ${(error as Error).message}.`;
+    return `Stopped waiting for task ${task_id}: ${(error as Error).message}.`;
   } finally {
     dispose();
   }
@@ -73,16 +73,17 @@ export async function prove(client: Client, options: ProofOptions): Promise<stri
   const is_own = status !== "cached";
   if (!is_own && (await client.tasks.get(task_id)).status === "completed")
     throw new Problem(
-      `This input was proved before, which does not show that proving works now. Give another input. If the old proof is not needed, you can also remove it: ${commandLine("delete")} ${task_id} --url ${target.url}`,
+      `This input was proved before, so it can't show that proving works now. Use a different input. If you no longer need the old proof, you can delete it instead: ${commandLine("delete")} ${task_id} --url ${target.url}`,
     );
   const task = await awaited(client, task_id, options.timeout_ms);
   if (typeof task !== "string" && task.status === "completed") return task_id;
   const reason = printable(typeof task === "string" ? task : whyUnproved(task, options));
   if (typeof task !== "string" && hasEnded(task.status)) throw new Problem(reason);
-  if (!is_own) throw new Problem(`${reason} The task stays, because it was submitted before this test.`);
+  if (!is_own)
+    throw new Problem(`${reason} The task wasn't canceled, because it was submitted before this test.`);
   const fate = await client.tasks.cancel(task_id).then(
-    () => "The task was cancelled.",
-    ({ message }: Error) => `The task could not be cancelled: ${printable(message)}.`,
+    () => "The task was canceled.",
+    ({ message }: Error) => `The task couldn't be canceled: ${printable(message)}.`,
   );
   throw new Problem(`${reason} ${fate}`);
 }
@@ -93,10 +94,11 @@ export async function readProof(client: Client, task_id: string): Promise<string
   const proved = `task ${task_id} was proved by ${printable(worker_id ?? "a worker")}`;
   if (verified !== undefined) {
     const { file_id } = proof as Partial<StoredFile>;
-    if (file_id === undefined) throw new Problem(`This token may not read the result of task ${task_id}.`);
+    if (file_id === undefined)
+      throw new Problem(`This token isn't allowed to read the result of task ${task_id}.`);
     // A result can have gigabytes, so only its beginning is read.
     for await (const _ of client.files.read(file_id)) break;
-    return `${proved}, and ${verified ? "the proof is valid" : "its result is stored, which Troika cannot verify"}`;
+    return `${proved}, and ${verified ? "the proof is valid" : "its result was stored without verification"}`;
   }
   const inputs = public_inputs.map(String);
   // A built-in circuit is verified with the key of this checkout, so that the result does not depend on the deployment.
@@ -106,7 +108,7 @@ export async function readProof(client: Client, task_id: string): Promise<string
     (await client.circuits.verify({ circuit, proof, public_inputs: inputs }));
   if (!valid)
     throw new Problem(
-      `The proof of task ${task_id} is invalid with the verifying key of ${builtIn ? "this checkout" : circuit}.`,
+      `The proof of task ${task_id} failed verification against the verifying key of ${builtIn ? "this checkout" : circuit}.`,
     );
   return `${proved}, and the proof is valid`;
 }

@@ -79,7 +79,7 @@ async function waking({ client, options, timings }: Measuring): Promise<string> 
   const deadline = Date.now() + Math.min(options.timeout_ms, IDLE_MS_MAX);
   while (!(await client.overview()).asleep) {
     if (Date.now() > deadline)
-      return "not measured: the cluster does not become idle; it has work, or SLEEP_AFTER_MS prevents it";
+      return "not measured: the cluster didn't become idle, either because it has work or because of SLEEP_AFTER_MS";
     await sleep(POLL_MS);
   }
   // Even a request that wakes nothing would keep the objects in memory.
@@ -94,7 +94,9 @@ async function profile({ timings }: Pick<Measuring, "timings">): Promise<string>
   const slowest = timings.commit_ms_max;
   timings.profile = slowest < CLOUDFLARE_MS ? "cloudflare" : "geo";
   const faster =
-    slowest < BALANCED_MS ? '; "balanced" fits too, and fails over sooner for more heartbeats' : "";
+    slowest < BALANCED_MS
+      ? '; "balanced" would also work, and fails over sooner at the cost of more heartbeats'
+      : "";
   return `use PROFILE = "${timings.profile}" for commits of up to ${slowest} ms${faster}`;
 }
 

@@ -54,9 +54,9 @@ function checkRequest(given: object, circuit: string): void {
   const meant = nearMiss(other, OPTION_NAMES);
   const inputs = field === "input" ? `{"input":{"${other}":…,"input":…}}` : wrapped(field);
   const otherwise =
-    meant === undefined ? "If it is not, leave it out" : `If it is the option, call it ${meant}`;
+    meant === undefined ? "Otherwise, remove it" : `If you meant the option, rename it to ${meant}`;
   throw new SyntaxError(
-    `has ${other} beside ${field}, where it would be dropped. If it is an input, write ${inputs}. ${otherwise}`,
+    `has "${other}" next to "${field}", where it would be ignored. If it is one of the circuit's inputs, write ${inputs}. ${otherwise}`,
   );
 }
 
@@ -75,9 +75,13 @@ function checkBare(given: object, system: string, known: readonly string[]): rea
       isSealed(field);
     const form = meant === "input" ? '{"input":{…}}' : wrapped(meant);
     if (isOption)
-      throw new SyntaxError(`has ${name} among its inputs, where it would have no effect. Write ${form}`);
+      throw new SyntaxError(
+        `has "${name}" among the circuit's inputs, where it would have no effect. Write ${form}`,
+      );
     if (meant === "input" ? !isObject(value) : spelt(name) === undefined) return [];
-    return [`${name} is sent as a part of the input. If you mean the option, write ${form}.`];
+    return [
+      `${name} is being sent as one of the circuit's inputs. If you meant the task option, write ${form}.`,
+    ];
   });
 }
 

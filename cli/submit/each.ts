@@ -4,6 +4,9 @@
  */
 
 import { commandLine } from "../../process/installation.ts";
+import { asProblem } from "../connection/errors.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { headline } from "../../src/api/headline.ts";
@@ -68,7 +71,7 @@ interface RunParts {
 /** So many submissions are enough for the leader to write several together. */
 const SUBMISSIONS_AT_ONCE = 8;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
-const GOES_ON = "The submitted tasks go on, and the same command continues the run.";
+const GOES_ON = "The submitted tasks keep running. Rerun the same command to resume.";
 const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 10_000 };
 /** The files of an erased input leave the store within this time. */
 const ERASURE_MS = 20_000;
@@ -245,9 +248,9 @@ class Run {
     } catch (error) {
       if (error instanceof ResultUnopened) return error.message;
       if (error instanceof ClientError && error.code === "file-lost")
-        return "the store has lost the result: restore it, or delete the task to prove it again";
+        return "the file store has lost the result. Restore it from a backup, or delete the task to prove it again";
       if (error instanceof Error && "syscall" in error)
-        throw new Problem(`${results.pathOf(input.name)} cannot be written: ${error.message}.`);
+        throw new Problem(sentence(describeError(error, results.pathOf(input.name))));
       // The task may have been deleted just now.
       if (error instanceof ClientError && error.status === 404) return explained(error);
       throw error;
@@ -361,10 +364,13 @@ class Run {
 
 /** Prints advice later if no worker proves the circuit. Returns the function that cancels this. */
 function adviseOnWaiting(client: Client, circuit: CircuitAnswer, note: (line: string) => void): () => void {
-  if (circuit.paused) note(`The tasks wait until the circuit ${circuit.name} is resumed.`);
+  if (circuit.paused)
+    note(
+      `The circuit ${circuit.name} is paused, so its tasks will wait until you run \`${commandLine(`circuits resume ${circuit.name}`)}\`.`,
+    );
   const timer = setTimeout(async () => {
     const advice = await missingWorker(client, circuit.name);
-    if (advice !== undefined) note(`Waiting, because ${advice}.`);
+    if (advice !== undefined) note(advice);
   }, WORKER_MISSING_MS);
   return () => clearTimeout(timer);
 }
@@ -380,15 +386,15 @@ function summarize(
     return;
   }
   for (const { input, task_id, error } of failures)
-    print(`${input}: ${headline(error)} (${task_id === undefined ? "refused" : `task ${task_id}`})`);
+    print(`${input}: ${headline(error)} (${task_id === undefined ? "rejected" : `task ${task_id}`})`);
   const before = saved === 0 ? "" : `, ${saved} of them from an earlier run`;
   if (wait) print(`${saved + succeeded} of ${total} results are in ${out}${before}.`);
-  else print(`${saved + succeeded} of ${total} inputs are submitted${before}.`);
+  else print(`${saved + succeeded} of ${total} inputs were submitted${before}.`);
 }
 
 function cancelAdvice({ circuit, tag: [tag] = [] }: EachOptions): string {
   const [which, flag] = tag === undefined ? ["", ""] : [" with this tag", ` --tag ${shellWord(tag)}`];
-  return `To cancel all tasks of the circuit${which}: ${commandLine("cancel")} --circuit ${shellWord(circuit)}${flag}`;
+  return `To cancel all of the circuit's tasks${which}: ${commandLine("cancel")} --circuit ${shellWord(circuit)}${flag}`;
 }
 
 export async function submitEach(options: EachOptions): Promise<void> {
@@ -410,7 +416,8 @@ export async function submitEach(options: EachOptions): Promise<void> {
   const returned = await examineInputFile(file?.input, circuit);
 
   const stop = new AbortController();
-  const late = () => stop.abort(new Problem(`The run has not ended after ${Number(timeout_ms) / 1_000} s.`));
+  const late = () =>
+    stop.abort(new Problem(`The run didn't finish within ${Number(timeout_ms) / 1_000} s (--timeout).`));
   const timer = timeout_ms === undefined ? undefined : setTimeout(late, timeout_ms);
   const run = new Run({
     client,
@@ -438,8 +445,9 @@ export async function submitEach(options: EachOptions): Promise<void> {
   };
   for (const name of SIGNALS) process.on(name, interrupted);
   try {
-    await orProblem("The run has stopped", work);
-  } catch (error) {
+    await work;
+  } catch (cause) {
+    const error = asProblem(cause);
     if (!(error instanceof Problem)) throw error;
     throw new Problem(`${error.message}\n${GOES_ON}`);
   } finally {
@@ -451,5 +459,7 @@ export async function submitEach(options: EachOptions): Promise<void> {
   }
   const { length: failed } = run.failures;
   if (failed > 0)
-    throw new Problem(`${failed} of ${plan.total} inputs failed. The same command tries only those again.`);
+    throw new Problem(
+      `${failed} of ${plan.total} inputs failed. Rerun the same command to retry only those.`,
+    );
 }

@@ -18,7 +18,7 @@ export async function visibleIn(folder: string): Promise<readonly string[]> {
 export function warnOfSkipped(rule: string, skipped: readonly string[]): void {
   if (skipped.length === 0) return;
   const more = skipped.length > SKIPPED_SHOWN_MAX ? ` and ${skipped.length - SKIPPED_SHOWN_MAX} more` : "";
-  warn(`${rule}, so this leaves out ${skipped.slice(0, SKIPPED_SHOWN_MAX).join(", ")}${more}.`);
+  warn(`${rule}. Skipping ${skipped.slice(0, SKIPPED_SHOWN_MAX).join(", ")}${more}.`);
 }
 
 /** The file that `--as-file` gives to one task. */
@@ -38,7 +38,7 @@ export async function versionOf(path: string): Promise<string> {
 /** Reads the file, unless it is still as it was `before`. @throws {Problem} that names it */
 export async function hashed(path: string, before: OwnFile | undefined): Promise<OwnFile> {
   if (path.includes("\uFFFD") && (await stat(path).catch(() => undefined)) === undefined)
-    throw new Problem(`${path} has a name that is not UTF-8: rename it.`);
+    throw new Problem(`The name of ${path} isn't valid UTF-8. Rename the file.`);
   const version = await versionOf(path);
   if (before?.version === version) return before;
   const { sha256, bytes } = await openSource(path, tmpdir());

@@ -25,7 +25,9 @@ async function contentOf(path: string, bytes_max: number): Promise<unknown> {
     return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
   } catch (error) {
     if (!/\breturn"?\s*[=:.\]]/.test(text)) return undefined;
-    throw new Problem(`${path} has a ${RETURN}, but is neither JSON nor TOML: ${(error as Error).message}.`);
+    throw new Problem(
+      `${path} appears to contain a ${RETURN} value, but is neither JSON nor TOML: ${(error as Error).message}.`,
+    );
   }
 }
 

@@ -26,7 +26,9 @@ const INPUT_FILE = /\.(json|toml)$/i;
 const INPUT_BYTES_MAX = 16 * 2 ** 20;
 
 const tooLarge = (place: string): Problem =>
-  new Problem(`${place} is far larger than the 1 MiB of an input: send large inputs as files, with --file.`);
+  new Problem(
+    `${place} exceeds the 1 MiB limit for an input. Upload large inputs as files, with --file or --as-file.`,
+  );
 
 const numbered = (path: string, number: number) => ({
   name: String(number),
@@ -42,7 +44,7 @@ async function* textOf(path: string): AsyncGenerator<string> {
     try {
       return decoder.decode(bytes, { stream: bytes !== undefined });
     } catch {
-      throw new Problem(`${path} is neither UTF-8 nor UTF-16: save it as UTF-8.`);
+      throw new Problem(`${path} is neither UTF-8 nor UTF-16. Save it as UTF-8.`);
     }
   };
   for await (const bytes of createReadStream(path, { highWaterMark: 2 ** 18 })) yield decode(bytes);
@@ -81,7 +83,7 @@ async function* itemsOf(path: string): AsyncGenerator<Unparsed> {
       if (character === "\r" || (character === "\n" && previous !== "\r")) at.line++;
       previous = character;
       if (content === "" && /[\s\0]/.test(character)) continue;
-      if (at.closed) throw new Problem(`${path}:${at.line} goes on after the end of the list.`);
+      if (at.closed) throw new Problem(`${path}:${at.line} has extra text after the end of the JSON array.`);
       if (at.level === 0) at.level = 1;
       else if (at.level === 1 && !at.in_string && ",]".includes(character)) {
         if (content !== "") yield { ...numbered(path, ++at.items), place, content };
@@ -99,7 +101,7 @@ async function* itemsOf(path: string): AsyncGenerator<Unparsed> {
   }
   if (!at.closed)
     throw new Problem(
-      `The list in ${path} does not end: look for a missing bracket or quote from ${place || "its start"} on.`,
+      `The JSON array in ${path} is never closed. Look for a missing bracket or quote, starting at ${place || "the beginning"}.`,
     );
 }
 
@@ -114,13 +116,13 @@ async function inputsIn(path: string): Promise<InputSet> {
   if (first.startsWith("[")) return () => itemsOf(path);
   if (first.trim() === "{")
     throw new Problem(
-      `${path} has an input of several lines. Put each on one line, or all into a JSON list.`,
+      `${path} has an input that spans several lines. Put each input on one line, or wrap them all in a JSON array.`,
     );
   if (!first.startsWith("{") && (/\.[ct]sv$/i.test(path) || /^[^#/{]*[,;\t][^{]*$/.test(first))) {
     const separator = { ";": "semicolon", "\t": "tab" }[/[,;\t]/.exec(start)?.[0] ?? ""] ?? "comma";
     const command = `mlr --icsv --ifs ${separator} --ojsonl -S cat ${shellWord(path)} > inputs.jsonl`;
     throw new Problem(
-      `${path} is a table, and --each takes JSON. Convert it, for example with Miller: ${command}`,
+      `${path} looks like CSV, but --each needs JSON. Convert it, for example with Miller: ${command}`,
     );
   }
   return () => linesOf(path);
@@ -133,10 +135,12 @@ async function filesIn(folder: string): Promise<InputSet> {
     const name = file.replace(INPUT_FILE, "");
     if (name === file) skipped.push(file);
     else if (files.has(name))
-      throw new Problem(`${files.get(name)} and ${file} in ${folder} would have one result: rename one.`);
+      throw new Problem(
+        `${files.get(name)} and ${file} in ${folder} would save their results under the same name. Rename one of them.`,
+      );
     else files.set(name, file);
   }
-  warnOfSkipped(`Without --as-file, only the .json and .toml files of ${folder} are inputs`, skipped);
+  warnOfSkipped(`Without --as-file, only the .json and .toml files in ${folder} are inputs`, skipped);
   return async function* () {
     for (const [name, file] of files) {
       const place = join(folder, file);
@@ -164,7 +168,10 @@ async function anyFilesIn(folder: string): Promise<InputSet> {
 export async function openInputs(path: string, as_files = false): Promise<InputSet> {
   const found = path === "-" ? undefined : await stat(path);
   if (found?.isDirectory()) return (as_files ? anyFilesIn : filesIn)(path);
-  if (as_files) throw new UsageProblem(`--as-file needs a folder in --each, and ${path} is none.`);
+  if (as_files)
+    throw new UsageProblem(`${path} isn't a directory. With --as-file, --each must be a directory of files.`);
   if (found?.isFile()) return inputsIn(path);
-  throw new Problem("--each reads its inputs twice, so it takes no pipe: save them in a file first.");
+  throw new Problem(
+    "--each can't read from a pipe, because it reads its inputs twice. Save them to a file first.",
+  );
 }

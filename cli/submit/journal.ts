@@ -4,6 +4,8 @@
  */
 
 import { readFile, rename, writeFile } from "node:fs/promises";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
@@ -77,7 +79,7 @@ function unlessRefused(error: unknown): undefined {
 
 async function write(path: string, entry: Entry): Promise<void> {
   await writeFile(`${path}.new`, encodeBody(entry), { mode: 0o600, flush: true }).catch((error: Error) => {
-    throw new Problem(`${dirname(path)} cannot be written: ${error.message}.`);
+    throw new Problem(sentence(describeError(error, dirname(path))));
   });
   await rename(`${path}.new`, path);
 }

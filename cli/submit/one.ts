@@ -18,7 +18,7 @@ export async function submitInput(client: Client, given: object, options: InputO
   const circuit = await client.circuits.get(options.circuit);
   checkArgument(given, circuit);
   const sealing = await sealingOf(options, circuit);
-  const request = requestBody(given, {
+  const body = await requestBody(given, {
     circuit,
     flags: options,
     sealing,
@@ -27,6 +27,5 @@ export async function submitInput(client: Client, given: object, options: InputO
     client: clientFor(options),
     upload: (paths) => (sealing ? uploadSealed : uploadAll)(clientFor(options), paths),
   });
-  const body = await request;
   return client.tasks.submit(circuit.name, body);
 }

@@ -105,7 +105,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
     const found = await results?.contentOf(name, digest);
     if (found !== "other") return found === "result" ? "saved" : { name, label, place, given, digest, own };
     return {
-      mistake: `${results?.pathOf(name)} is not the result of ${place} as it is now: move it away, or choose another --out`,
+      mistake: `${results?.pathOf(name)} already exists, and isn't the result of the current ${place}. Move it, or choose a different --out`,
     };
   }
 
@@ -136,7 +136,7 @@ export async function planRun(options: PlanOptions): Promise<Plan> {
         if (finding === "saved") continue;
         if (!("mistake" in finding)) yield finding;
         else if (as_file !== undefined) onMistake(unparsed.place, finding.mistake);
-        else throw new Problem(`${each} has changed during the run: ${finding.mistake}.`);
+        else throw new Problem(`${each} changed during the run: ${finding.mistake}.`);
       }
     },
   };

@@ -44,7 +44,7 @@ async function namesIn(path: string): Promise<readonly string[]> {
   });
   if (names !== undefined) return names;
   throw new Problem(
-    `${path} is neither circom source with a main component, nor a compiled Noir program, nor the definition of a circuit.`,
+    `${path} doesn't list a circuit's public inputs. Use the .circom file that has the main component, a compiled Noir program, or a circuit definition.`,
   );
 }
 
@@ -74,11 +74,11 @@ export async function publicNames(
   const source = file ?? "--public";
   const secret = [...roots].find((one) => !needed.has(one) && !(one === RETURN && circuit.system === "noir"));
   if (secret !== undefined)
-    throw new Problem(`Nothing was sent: ${source} names ${secret}, which is no public input of ${name}.`);
+    throw new Problem(`${source} lists ${secret}, which isn't a public input of ${name}. Nothing was sent.`);
   if (names.length > 0 && [...needed].every((one) => roots.has(one))) return names;
   if (needed.size === 0) return [];
   throw new Problem(
-    `Nothing was sent: ${name} has public inputs that ${file ?? "the command"} does not name. ` +
-      "Give them as --public a,b, or as --public @FILE with the circuit's .circom file, its compiled Noir program or its definition.",
+    `${name} has public inputs that ${file ?? "the command"} doesn't list, so nothing was sent. ` +
+      "List them with --public a,b, or use --public @FILE with the circuit's .circom file, compiled Noir program or definition.",
   );
 }

@@ -64,7 +64,8 @@ const SCHEDULING = optionsWith("decides_result", false);
 function addLabels(text: string, before: Labels = {}): Labels {
   const labels = text.split(",").map((label) => {
     const [, name, value] = /^([^=]+?)\s*=\s*(.*)$/.exec(label.trim()) ?? [];
-    if (name === undefined) throw new UsageProblem("--requires must be labels like size=large,gpu=yes.");
+    if (name === undefined)
+      throw new UsageProblem("--requires must be a list of NAME=VALUE labels, such as size=large,gpu=yes.");
     return [name, value];
   });
   return { ...before, ...Object.fromEntries(labels) };
@@ -74,15 +75,18 @@ function addParent(text: string, before: Labels = {}): Labels {
   const [, name = "", id] = /^([^=]*)=(.+)$/.exec(text) ?? [];
   if (id === undefined || !FILE_NAME.test(name))
     throw new UsageProblem(
-      "--after must be NAME=TASK_ID, with a name of lower-case letters, digits, - or _.",
+      "--after must be NAME=TASK_ID, where NAME consists of lowercase letters, digits, - and _.",
     );
-  if (Object.hasOwn(before, name)) throw new UsageProblem(`--after has the name ${name} twice.`);
+  if (Object.hasOwn(before, name))
+    throw new UsageProblem(`--after uses the name ${name} twice. Give each parent a different name.`);
   return { ...before, [name]: id };
 }
 
 function fileName(name: string): string {
   if (FILE_NAME.test(name)) return name;
-  throw new UsageProblem("--as-file must be a name of lower-case letters, digits, - or _, such as input.");
+  throw new UsageProblem(
+    '--as-file must be a name such as "input", consisting of lowercase letters, digits, - and _.',
+  );
 }
 
 function checkedName(name: string): string {
@@ -185,7 +189,9 @@ async function withFlags(
     sealing === undefined &&
     !isSealed(submission)
   )
-    throw new Problem(`The input was not sent: ${circuit.name} takes only sealed tasks, so give --seal.`);
+    throw new Problem(
+      `${circuit.name} accepts only sealed tasks, so the input wasn't sent. Add --seal RECIPIENT.`,
+    );
   const named = [file, flags.after, submission.files, submission.after];
   if (
     circuit.source === "registered" &&
@@ -194,7 +200,7 @@ async function withFlags(
     !named.some((files) => "witness" in Object(files))
   )
     throw new Problem(
-      `The input was not sent: ${circuit.name} has no witness calculator, so give --file witness=FILE.wtns.`,
+      `${circuit.name} has no witness calculator, so the input wasn't sent. Calculate the witness yourself, and add --file witness=FILE.wtns.`,
     );
   const uploaded = file && (await upload(file));
   const options = {
@@ -230,7 +236,7 @@ function clearNames(
   const names = narrowed(sealing?.public ?? [], circuit);
   if (names.length > 0 || circuit.system !== "noir" || fieldOf(input, RETURN) === undefined) return names;
   if ([place, flags.file?.input ?? ""].some(isProverToml)) return [RETURN];
-  throw new InvalidField(`input.${RETURN}`, `is a public signal, so give --public ${RETURN}`);
+  throw new InvalidField(`input.${RETURN}`, `is a public signal, so add --public ${RETURN}`);
 }
 
 /** @throws {ClientError} `invalid-request`, as the cluster would for the input. A secret in the clear is refused before it is sent. */

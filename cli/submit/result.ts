@@ -1,6 +1,8 @@
 /** Writes the result of one task, with what a verifier needs beside it. */
 
 import { mkdir, rm, stat } from "node:fs/promises";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { dirname, join } from "node:path";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { commandLine } from "../../process/installation.ts";
@@ -40,12 +42,16 @@ async function saveFile(
   await transfer(saved, (options) => files.download(file_id, saved, options));
   if (identities === undefined) {
     if (saved !== path)
-      warn(`The result of task ${task_id} is saved sealed: open it with age, or give --identity.`);
+      warn(
+        `The result of task ${task_id} is still encrypted. Decrypt it with age, or rerun with --identity.`,
+      );
     return saved;
   }
   await openFile(saved, path, identities).catch((error: Error) => {
-    if ("syscall" in error) throw new DiskProblem(`${path}: ${error.message}.`);
-    throw new ResultUnopened(`${saved} cannot be opened: it is sealed to another key, or was changed.`);
+    if ("syscall" in error) throw new DiskProblem(sentence(describeError(error, path)));
+    throw new ResultUnopened(
+      `${saved} was encrypted to a different key, or has been modified. Check that --identity is the right key.`,
+    );
   });
   await rm(saved);
   return path;
@@ -97,13 +103,12 @@ export function saveOrExplain(
   out: string,
   flags: ResultFlags,
 ): Promise<readonly string[]> {
-  const failure = `The result of task ${task.task_id} cannot be saved`;
+  const failure = `The result of task ${task.task_id} wasn't saved`;
   const saving = saveResult(client, task, out, flags).catch((error: Error) => {
     if (!(error instanceof DiskProblem || "syscall" in error)) throw error;
     const again = commandFor("proof", task.task_id, flags);
-    const reason = error.message.replace(/\.$/, "");
     throw new Problem(
-      `${failure}: ${reason}.\nThe cluster still has it. Correct this, and run \`${again}\`.`,
+      `${sentence(describeError(error))}\n${failure}, but the cluster still has it. Fix the problem, then run \`${again}\`.`,
     );
   });
   return orProblem(failure, saving);

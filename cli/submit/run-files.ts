@@ -70,7 +70,7 @@ export class RunFiles {
     function unlessChanged<Result>(work: Promise<Result>): Promise<Result> {
       return work.finally(async () => {
         if ((await versionOf(path).catch(() => undefined)) !== version)
-          throw new FileChanged("the file has changed or is gone since the run began to read it");
+          throw new FileChanged("the file was changed or deleted during the run");
       });
     }
   }

@@ -1,6 +1,8 @@
 /** `submit --seal`: makes the bodies of sealed tasks. */
 
 import { type Command, Option } from "commander";
+import { describeError } from "../../process/system-error.ts";
+import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { type Identities, isRecipient } from "../../src/client/age.ts";
@@ -63,20 +65,21 @@ export async function sealingOf(
   // An empty value, as from a variable that is not set, must not send the input in the clear.
   if (recipient === undefined) {
     if ((flags.public ?? resultTo) !== undefined)
-      throw new UsageProblem("--public and --result-to go with --seal.");
+      throw new UsageProblem("--public and --result-to require --seal.");
     return undefined;
   }
   for (const [flag, key] of Object.entries({ seal: recipient, "result-to": resultTo ?? recipient }))
     if (!(await isRecipient(key)))
       throw new UsageProblem(
-        `--${flag} must be a recipient like age1…, as \`troika key\` prints it, and no post-quantum, SSH or plugin key.`,
+        `--${flag} must be a recipient (a public key that starts with age1). \`${commandLine("key")} FILE\` prints the recipient of a key file. Post-quantum, SSH and plugin keys aren't supported.`,
       );
   if (circuit.source === "built-in")
     throw new UsageProblem(
-      `--seal is only for registered circuits: the cluster must read the input of ${name}.`,
+      `--seal is only for registered circuits. ${name} is built in, so the cluster needs to read its input.`,
     );
   // The name goes into the envelope, so the cluster must not choose it.
-  if (circuit.name !== name) throw new Problem(`The cluster has answered with another circuit than ${name}.`);
+  if (circuit.name !== name)
+    throw new Problem(`The cluster returned a different circuit when asked for ${name}. Nothing was sent.`);
   const [own] = (await identitiesOf(flags))?.keys() ?? [];
   return {
     recipient,
@@ -91,7 +94,7 @@ export async function sealFiles(paths: NamedPaths): Promise<Readonly<Record<stri
     files[name] = await withProgress(path, (report) => sealFile(path, reportingTo(report))).catch(
       (error: Error) => {
         throw new Problem(
-          `${path} cannot be encrypted into the folder for temporary files (TMPDIR): ${error.message}.`,
+          `Couldn't encrypt ${path}: ${describeError(error)}. To put the encrypted copy in a different directory, set TMPDIR.`,
         );
       },
     );
@@ -103,7 +106,7 @@ export async function uploadSealed(client: Client, paths: NamedPaths): Promise<R
   for (const [name, file] of Object.entries(await sealFiles(paths))) {
     const path = paths[name] ?? name;
     const uploading = transfer(path, (options) => file.upload(client, options)).finally(file.close);
-    uploaded[name] = await orProblem(`${path} cannot be uploaded`, uploading);
+    uploaded[name] = await orProblem(`${path} wasn't uploaded`, uploading);
   }
   return uploaded;
 }

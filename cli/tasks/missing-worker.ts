@@ -1,4 +1,5 @@
 import type { Client } from "../../src/client/index.ts";
+import { commandLine } from "../../process/installation.ts";
 
 /** A pool needs up to ten seconds to see a new circuit. */
 export const WORKER_MISSING_MS = 12_000;
@@ -8,12 +9,15 @@ export const WORKER_MISSING_MS = 12_000;
  * pools do not log that they lack one.
  */
 export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
-  const [workers, circuit] = await Promise.all([
+  const [workers, anyWorkers, circuit] = await Promise.all([
     client.workers.list({ circuit: name, state: "active" }),
+    client.workers.list({ state: "active" }),
     client.circuits.get(name),
   ]).catch(() => []);
   if (circuit === undefined || workers?.items.length !== 0) return undefined;
   const needs_command = circuit.source === "registered" && Object.keys(circuit.artifacts ?? {}).length === 0;
-  const silent = needs_command ? ", unless its PROVERS_FILE has no command for this circuit" : "";
-  return `no active worker proves ${name}: the log of your worker pool says why${silent}; also check that the pool's token allows this circuit`;
+  const start = commandLine(needs_command ? "pool --provers-file FILE" : "pool");
+  if (anyWorkers?.items.length === 0) return `No pool is active. Start one with \`${start}\`.`;
+  const entry = needs_command ? " and that its provers file has a command for it" : "";
+  return `No active worker proves ${name}. Check that your pool's token allows this circuit${entry}. \`${commandLine("workers")}\` and the pool's log show other causes.`;
 }

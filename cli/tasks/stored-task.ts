@@ -16,7 +16,7 @@ async function recordOf(client: Client, task_id: string): Promise<TaskRecord> {
   } catch (error) {
     if (!(error instanceof ClientError && error.status === 403)) throw error;
     throw new Problem(
-      "Only an operator or a backup may read a task's input: set TROIKA_TOKEN to such a token.",
+      "Reading a task's input requires an operator or backup token. Set TROIKA_TOKEN to one.",
     );
   }
   throw new Problem(`The task ${task_id} was deleted.`);

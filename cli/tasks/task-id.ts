@@ -1,5 +1,8 @@
 /** Finds the task that a short id stands for, as the dashboard shows it. */
 import { Problem } from "../../process/problem.ts";
+import { taskStatuses } from "../../src/api/constants.ts";
+import { ignoring } from "../../src/client/errors.ts";
+import { commandLine } from "../../process/installation.ts";
 import type { Client } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 
@@ -18,6 +21,13 @@ export function titleOf({
   return name === undefined ? task_id : `${printable(name)} (${task_id})`;
 }
 
+function notAnId(text: string): Problem {
+  const advice = taskStatuses.some((status) => status === text)
+    ? `To select tasks by status, use --status ${text}`
+    : `Use at least four characters of an ID from \`${commandLine("tasks")}\``;
+  return new Problem(`"${text}" isn't a task ID. ${advice}.`);
+}
+
 /** @throws {Problem} unless exactly one task has this id, short id like `019b5f3a…c41d`, or part of an id */
 export async function wholeId(client: Client, id: string): Promise<string> {
   if (id.length === WHOLE_LENGTH && /^[\w-]+$/.test(id)) return id;
@@ -29,12 +39,16 @@ export async function wholeId(client: Client, id: string): Promise<string> {
   let cursor: string | undefined;
   do {
     const query = { id, limit: SHOWN_MAX, ...(cursor === undefined ? {} : { cursor }) };
-    const page = await client.tasks.list(query);
+    const page = await client.tasks.list(query).catch(ignoring("invalid-request"));
+    if (page === undefined) throw notAnId(id);
     found.push(...page.items.map(({ task_id }) => task_id).filter(fits));
     cursor = page.next_cursor;
   } while (cursor !== undefined && found.length < 2);
   const [only] = found;
-  if (only === undefined) throw new Problem(`No task has an id like ${id}.`);
+  if (only === undefined)
+    throw new Problem(
+      `No task ID matches "${id}". Run \`${commandLine("tasks")}\` to list the newest tasks.`,
+    );
   if (found.length === 1) return only;
-  throw new Problem(`Several tasks have an id like ${id}, such as ${found.join(", ")}: give more of it.`);
+  throw new Problem(`Several tasks match "${id}", including ${found.join(", ")}. Use more of the ID.`);
 }

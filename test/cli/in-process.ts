@@ -1,9 +1,10 @@
 /** Runs the command line in the process of the test, which saves the start of Node. */
 import { vi } from "vitest";
+import { resolveSynonyms } from "../../cli/commands/synonyms.ts";
 import { createProgram, run } from "../../cli/program.ts";
 
 /** What the command printed. Rejects with its `Problem`. */
-export async function troika(...argv: readonly string[]): Promise<{ output: string; errors: string }> {
+export async function troika(...typed: readonly string[]): Promise<{ output: string; errors: string }> {
   const printed = { output: "", errors: "" };
   const log = vi.spyOn(console, "log").mockImplementation((line = "") => {
     printed.output += `${line}\n`;
@@ -12,6 +13,7 @@ export async function troika(...argv: readonly string[]): Promise<{ output: stri
     printed.errors += `${line}\n`;
   });
   try {
+    const argv = await resolveSynonyms(typed);
     const program = await createProgram(argv[0]);
     await run(program.configureOutput({ writeErr: (text) => console.error(text.trimEnd()) }), argv);
     return printed;

@@ -12,7 +12,11 @@ export type Answered = JobAnswer & {
 const OVERSIZED: Answered = {
   line: "",
   oversized: true,
-  failure: { code: 1, signal: null, stderr: `stdout has a line of more than ${RESULT_BYTES_MAX} bytes.` },
+  failure: {
+    code: 1,
+    signal: null,
+    stderr: `The program printed a line of more than ${RESULT_BYTES_MAX} bytes to stdout.`,
+  },
 };
 
 export class AnswerReader {

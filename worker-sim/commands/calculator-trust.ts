@@ -44,14 +44,14 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
       const size = await witnessSizeOf(command.witness).catch(() => undefined);
       const key = await readProvingKey(files.zkey ?? "").catch(() => undefined);
       if (size !== undefined && key !== undefined && size !== key.witness_size)
-        return `This calculator is of another version of the circuit: its witness has ${size} values, but the key needs ${key.witness_size}. The task waits for a right one.`;
+        return `This calculator was built from a different version of the circuit: its witness has ${size} values, but the key needs ${key.witness_size}. The task will wait for a matching calculator.`;
       if (proven.length > 0)
-        return "Only another calculator has accepted proofs of this circuit. The task waits for that one, or until this one has proved another task.";
+        return "All accepted proofs of this circuit came from a different calculator. The task will wait for that one, or until this one has proved another task.";
     }
     // Equal fingerprints do not spare this step, because equal scripts can call different calculators.
     const task = { ...run.job, attempt: run.attempt ?? 1 };
     if (!(await opinionsOn(client, worker_id, task, run.launch.signal)).has_second_opinion) return undefined;
-    return "This calculator has no accepted proof since its pool's start, so another worker checks its verdict.";
+    return "This calculator hasn't produced an accepted proof since its pool started, so another worker will check its verdict.";
   }
 
   /** Returns undefined if the wasm cannot decide, for example because the circuit is too large for it. */
@@ -65,7 +65,7 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
     }
     if (!warned.has(job.circuit))
       log(
-        "the witness command rejects an input that the wasm accepts, so the wasm is used for such inputs. Build the calculator from this version of the circuit",
+        "the witness command rejected an input that the wasm accepts, so the pool is using the wasm for such inputs. Rebuild the calculator from this version of the circuit",
         { circuit: job.circuit },
         "warn",
       );

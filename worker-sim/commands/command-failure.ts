@@ -40,9 +40,9 @@ function statedFailureOf(
     return new ProverError("disk-limit", `The command wrote more than ${disk_gb} GB ("disk_gb"). ${stderr}`);
   }
   if (signal !== null)
-    return new ProverError(`killed-${signal}`, stderr || `The command was ended by ${signal}.`);
+    return new ProverError(`killed-${signal}`, stderr || `The command was killed by ${signal}.`);
   if (code === 0) return undefined;
-  const message = stderr || `The command ended with exit code ${code}, and wrote nothing to stderr.`;
+  const message = stderr || `The command exited with code ${code}, and wrote nothing to stderr.`;
   return new ProverError(code === INPUT_HAS_NO_PROOF ? "invalid-input" : `exit-${code ?? 1}`, message);
 }
 

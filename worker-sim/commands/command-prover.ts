@@ -59,17 +59,17 @@ const NOT_STARTED_MS = 30_000;
 const LOAD_S_DEFAULT = 600;
 const WARNINGS = {
   unguarded:
-    'this external circuit has neither "strict" nor "check" in the provers file, so half a result could complete a task. Add "strict": true to its entry, and test it with --try',
+    'this external circuit has neither "strict" nor "check" in the provers file, so a truncated result could complete a task. Add "strict": true to its entry, and test it with --try',
   ignored:
-    'the pool ignored a line of JSON from the program, and still waits for the answer. With "strict", a success is {} on a line of its own, the result itself, or the "done" text if the entry has one. If it was a log line, write logs to stderr',
+    'the pool ignored a line of JSON from the program, and is still waiting for a response. With "strict", report success with {} on its own line, the result itself, or the entry\'s "done" text. Write logs to stderr',
   undocumented:
-    "a line of the program that begins with { is no documented answer, so the pool waits to see that the result is whole. If it is a log line, write logs to stderr",
+    "the program printed a line that starts with { but isn't a recognized response, so the pool is waiting to confirm that the result is complete. Write logs to stderr",
   left_open:
-    "the program answered without closing its result, so the pool had to wait and to end it. Close the result before the answer",
+    "the program responded without closing its result, so the pool had to wait and then stop it. Close the result before responding",
   left_running:
-    'the prover reported success, but left a process running. If that process writes the result later, half a result completes the task. Wait for it, or add a "check"',
+    'the prover reported success, but left a process running. If that process writes the result later, a truncated result could complete the task. Wait for the process, or add a "check"',
   one_shot:
-    'the program exited with 0 without an answer, so the pool cannot tell a whole result from an interrupted one. Answer each job, or remove "job" from the entry',
+    'the program exited with code 0 without responding, so the pool can\'t tell whether its result is complete. Respond to each job, or remove "job" from the entry',
 } as const;
 const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";
 
@@ -336,7 +336,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     if (command.strict && !command.check && ended.evidence?.left_running) warnOnce(name, "left_running");
     // A script does not notice that the last program of a pipe has failed.
     if (output !== undefined && (await isFullAfter(ended.stderr, place)))
-      throw new ProverError("no-proof", `The disk is full, so the result may be cut. ${ended.stderr}`, {
+      throw new ProverError("no-proof", `The disk is full, so the result may be truncated. ${ended.stderr}`, {
         fault: "machine",
       });
     const result = await expected.read(ended.stdout);
@@ -453,7 +453,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       const reason = await cache.diskProblem();
       if (reason !== undefined) return [{ reason }];
       const problems: WorkerProblem[] = Array.from(new Set(slots.resting), (gpu) => ({
-        reason: `GPU ${gpu} rests, because it failed three times in a row while another GPU proved. It is tried again within ten minutes.`,
+        reason: `GPU ${gpu} is temporarily disabled, because it failed three times in a row while another GPU kept working. The pool will try it again within ten minutes.`,
         partial: true,
       }));
       const of_entries = new Map<string, string | undefined>();
@@ -489,7 +489,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       if (missing.length > 0) {
         throw new ProverError(
           "files-missing",
-          `the command needs {${missing[0]}}, but the circuit is registered without such a file`,
+          `the command needs {${missing[0]}}, but the circuit was registered without that file`,
         );
       }
       circuits.set(circuit.name, circuit);

@@ -86,7 +86,7 @@ export function failureOf(object: Fields, field: string): NonNullable<JobAnswer[
   const stderr =
     field === "error" || LIKE_ERROR.includes(field)
       ? text
-      : `The program answered with "${field}": ${text}${said}`;
+      : `The program responded with "${field}": ${text}${said}`;
   const code = Number(exit);
   // Python reports a child that a signal has ended with the negative number of that signal.
   const [signal] = Object.entries(constants.signals).find(([, number]) => number === -code) ?? [];

@@ -74,7 +74,7 @@ class Excerpt {
 
   toString(): string {
     const left_out = this.#length - this.#first.length - this.#last.length;
-    return this.#first + (left_out > 0 ? `\n[${left_out} characters are left out]\n` : "") + this.#last;
+    return this.#first + (left_out > 0 ? `\n[${left_out} characters omitted]\n` : "") + this.#last;
   }
 }
 

@@ -51,7 +51,7 @@ export function assertWitnessFiles(
   if (unknown === undefined) return;
   throw new ProverError(
     "files-missing",
-    `the witness command has {${unknown}}, but for this circuit it can use only {${known.join("}, {")}}`,
+    `the witness command uses {${unknown}}, but this circuit provides only {${known.join("}, {")}}`,
   );
 }
 
@@ -72,11 +72,13 @@ export function checkTaskFiles(
   for (const name of needed) if (!lacking.includes(name)) seen.add(name);
   if (lacking.length > 0) {
     const known = lacking.find((name) => seen.has(name));
-    const has = Object.keys(files).join(", ") || "no files";
-    const message = `the command needs the file ${known ?? lacking[0]}, and the task has none of this name. It has ${has}`;
+    const attached = Object.keys(files).join(", ");
+    const has = attached ? `only ${attached}` : "no files";
+    const message = `the command needs the file ${known ?? lacking[0]}, but the task has ${has}`;
     if (known !== undefined) throw new ProverError("invalid-input", message);
     // The name may be misspelt on this machine alone.
-    const advice = "No task on this worker has had that file yet, so check the name in its PROVERS_FILE too.";
+    const advice =
+      "No task on this worker has had that file yet, so also check its spelling in the provers file.";
     throw new ProverError("files-missing", `${message}. ${advice}`, { fault: "task" });
   }
   if (needed.length > 0 || names.includes("files") || !isVerified(system)) return;
@@ -87,6 +89,6 @@ export function checkTaskFiles(
   if (overlooked !== undefined)
     throw new ProverError(
       "files-missing",
-      `the task has a file that the command does not use: add {file:${overlooked}} in the PROVERS_FILE`,
+      `the task has a file that the command doesn't use. Add {file:${overlooked}} to the command in the provers file`,
     );
 }

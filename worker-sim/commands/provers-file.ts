@@ -4,9 +4,11 @@
  */
 
 import { readFileSync } from "node:fs";
+import { nearMiss } from "../../src/config/near-miss.ts";
+import { describeError } from "../../process/system-error.ts";
 import { dirname, resolve } from "node:path";
 import * as z from "zod";
-import { UsageProblem } from "../../process/problem.ts";
+import { SettingProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
@@ -17,7 +19,12 @@ const OF_ONE_PROOF = /\{(?:input|witness|proof|public|directory|file:[a-z0-9_-]+
 
 const device = z.union([z.int().min(0).max(1_000), z.string().min(1).max(80)]);
 
-const commandLine = z.array(z.string().max(4_096)).min(1).max(100);
+const commandLine = z
+  .array(z.string().max(4_096), {
+    error: 'must be an array of 1 to 100 strings, such as ["./prove", "{input}"]',
+  })
+  .min(1)
+  .max(100);
 const mentions = (parts: readonly string[], placeholder: string): boolean =>
   parts.some((part) => part.includes(placeholder));
 
@@ -38,14 +45,16 @@ const command = z
     strict: z
       .boolean()
       .optional()
-      .describe("Only a stated success counts, and the result must be whole at that moment."),
+      .describe(
+        "Requires the program to report success explicitly, after it has finished writing the result.",
+      ),
     job: z
       .string()
       .min(1)
       .max(4_096)
       .regex(/^[^\n]*$/, { error: "must be one line" })
       .optional()
-      .describe("The program stays, and gets this line on stdin for each proof."),
+      .describe("Keeps the program running, and sends it this line on stdin for each proof."),
     check: commandLine
       .optional()
       .describe("Like `run`. A result is delivered only if this ends with exit code 0."),
@@ -55,9 +64,9 @@ const command = z
       .min(0.001)
       .max(3_600)
       .optional()
-      .describe("With `job`: a program's first job may exceed its time limit by so much; 600 where absent."),
+      .describe("With `job`: extra time for a program's first job. Defaults to 600."),
     empty_output: z.boolean().optional().describe("An external result may have 0 bytes."),
-    slots: z.int().min(1).max(256).optional().describe("Proofs at the same time; 1 where absent."),
+    slots: z.int().min(1).max(256).optional().describe("The number of concurrent proofs. Defaults to 1."),
     gpus: z
       .union([z.literal("visible"), z.array(device).min(1).max(64)], {
         error: 'must be a list of 1 to 64 GPUs, such as [0, 1], or "visible"',
@@ -69,27 +78,32 @@ const command = z
       .min(0)
       .max(3_600)
       .default(10)
-      .describe("Between SIGTERM and SIGKILL when a proof is stopped."),
-    disk_gb: z.number().positive().default(10).describe("What a command may write for one proof."),
+      .describe("The time between SIGTERM and SIGKILL when a proof is stopped."),
+    disk_gb: z.number().positive().default(10).describe("How much a command may write for one proof."),
   })
-  .refine(({ run, witness }) => (run ?? witness) !== undefined, { error: "needs run, witness, or both" })
+  .refine(({ run, witness }) => (run ?? witness) !== undefined, { error: 'needs "run", "witness", or both' })
   .superRefine((entry, context) => {
     const field = entry.run === undefined && OF_RUN.find((name) => entry[name] !== undefined);
     if (field)
       context.addIssue(
-        `has ${field}, but no run: the pool's own prover follows the pool's settings, such as CONCURRENCY`,
+        `has "${field}", which requires "run". To configure the built-in prover, use the pool's settings, such as CONCURRENCY`,
       );
   })
   .refine(({ witness, run, job = "" }) => !witness || !run || mentions([...run, job], "{witness}"), {
-    error: "has witness, but neither run nor job uses {witness}",
+    error: 'has "witness", but neither "run" nor "job" uses {witness}',
   })
   .refine(({ slots, gpus }) => slots === undefined || gpus === undefined, {
-    error: "has both slots and gpus: each GPU is one slot",
+    error: 'has both "slots" and "gpus". Remove "slots", because each GPU is one slot',
   })
-  .refine(({ job, done }) => job !== undefined || done === undefined, { error: "has done, but no job" })
-  .refine(({ job, load_s }) => job !== undefined || load_s === undefined, { error: "has load_s, but no job" })
+  .refine(({ job, done }) => job !== undefined || done === undefined, {
+    error: 'has "done", which requires "job"',
+  })
+  .refine(({ job, load_s }) => job !== undefined || load_s === undefined, {
+    error: 'has "load_s", which requires "job"',
+  })
   .refine(({ run, job }) => job === undefined || !run?.some((part) => OF_ONE_PROOF.test(part)), {
-    error: "names a path of one proof in run: if there is a job, it belongs there",
+    error:
+      'uses a per-proof placeholder, such as {input}, in "run". Move it to "job", because the program starts only once',
   });
 export type Command = Omit<z.output<typeof command>, "run" | "gpus"> & {
   readonly run: readonly string[];
@@ -143,30 +157,65 @@ export interface ProversFile {
   readonly hosts: AllowedHosts;
 }
 
-/** @throws {UsageProblem} */
+const TYPE_NAMES: Readonly<Record<string, string>> = {
+  object: "an object",
+  record: "an object",
+  int: "a whole number",
+  boolean: "true or false",
+};
+
+/** Words a schema violation so that it can follow the field's path. Values are never quoted, because some are credentials. */
+function describeIssue(issue: z.core.$ZodRawIssue): string {
+  switch (issue.code) {
+    case "unrecognized_keys": {
+      const [key = ""] = issue.keys;
+      const fields = issue.inst instanceof z.ZodObject ? Object.keys(issue.inst.shape) : [];
+      const meant = nearMiss(key, fields);
+      return `has an unknown field "${key}". ${meant ? `Did you mean "${meant}"?` : `The valid fields are ${fields.join(", ")}`}`;
+    }
+    case "invalid_type":
+      return issue.input === undefined
+        ? "is missing"
+        : `must be ${TYPE_NAMES[issue.expected] ?? `a ${issue.expected}`}`;
+    case "too_small":
+      return typeof issue.input === "number"
+        ? `must be ${issue.inclusive ? "at least" : "greater than"} ${issue.minimum}`
+        : "must not be empty";
+    case "too_big":
+      return `must ${typeof issue.input === "number" ? "be" : "have a length of"} at most ${issue.maximum}`;
+    case "invalid_key":
+      return "isn't a valid circuit name or pattern";
+    default:
+      return "is invalid";
+  }
+}
+
+/** @throws {SettingProblem} */
 export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.env): ProversFile {
-  const wrong = (reason: string) => new UsageProblem(`PROVERS_FILE is "${path}", but ${reason}.`);
+  const wrong = (reason: string) => new SettingProblem("PROVERS_FILE", `is "${path}", but ${reason}.`);
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    throw wrong(`it cannot be read (${(error as NodeJS.ErrnoException).code})`);
+    throw wrong(describeError(error, "that path"));
   }
   let json: unknown;
   try {
     json = parseJson(bytes);
   } catch (error) {
-    throw wrong(`it is not JSON (${(error as Error).message})`);
+    throw wrong(`it isn't valid JSON (${(error as Error).message})`);
   }
-  const parsed = file.safeParse(json);
+  const parsed = file.safeParse(json, { error: describeIssue });
   if (!parsed.success) {
-    const [issue] = parsed.error.issues;
-    throw wrong(`in it ${issue?.path.join(".") || "the object"}: ${issue?.message}`);
+    // A misspelled field also causes other issues, so it is reported first.
+    const { issues } = parsed.error;
+    const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
+    throw wrong(`${issue?.path.join(".") || "it"} ${issue?.message}`);
   }
   const built_in = Object.keys(parsed.data.circuits).find((name) => servedCircuits.includes(name));
   if (built_in !== undefined) {
     throw wrong(
-      `${built_in} is a built-in circuit, which the threads of the pool prove. Remove it from the file`,
+      `${built_in} is a built-in circuit, which the pool proves without a command. Remove it from the file`,
     );
   }
   const folder = dirname(resolve(path));
@@ -195,13 +244,13 @@ export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.e
 function visibleGpus(
   circuit: string,
   { CUDA_VISIBLE_DEVICES = "" }: NodeJS.ProcessEnv,
-  wrong: (reason: string) => UsageProblem,
+  wrong: (reason: string) => SettingProblem,
 ): readonly string[] {
   const gpus = gpusIn(CUDA_VISIBLE_DEVICES);
   // Schedulers hide all GPUs with values such as -1 and NoDevFiles.
   if (gpus.length > 0 && gpus.every((gpu) => /^(?:\d+$|GPU-|MIG-)/.test(gpu))) return gpus;
   throw wrong(
-    `${circuit} has "gpus": "visible", and CUDA_VISIBLE_DEVICES names no GPUs. Set that variable, or list the GPUs`,
+    `${circuit} has "gpus": "visible", while CUDA_VISIBLE_DEVICES lists no GPUs. Set that variable, or list the GPUs`,
   );
 }
 
@@ -210,7 +259,7 @@ export function foreignGpus({ gpus = [] }: Command, env: NodeJS.ProcessEnv): str
   const given = env.CUDA_VISIBLE_DEVICES;
   const foreign = gpusIn(gpus.join(",")).filter((gpu) => given !== undefined && !gpusIn(given).includes(gpu));
   if (foreign.length === 0) return undefined;
-  return `"gpus" names GPU ${[...new Set(foreign)].join(", ")} of the whole machine, but this pool was given CUDA_VISIBLE_DEVICES=${given}. To prove on those, write "gpus": "visible"`;
+  return `"gpus" lists the machine's GPU ${[...new Set(foreign)].join(", ")}, but this pool was given CUDA_VISIBLE_DEVICES=${given}. To use those GPUs instead, write "gpus": "visible"`;
 }
 
 /** A command starts in a directory of its own, so paths are completed here. */
@@ -222,7 +271,7 @@ function withFolder([program = "", ...args]: readonly string[], folder: string):
 /** Two programs on one GPU can fail both, so commands for the same GPUs take turns. */
 function groupsOf(
   commands: readonly (readonly [circuit: string, command: Command])[],
-  wrong: (reason: string) => UsageProblem,
+  wrong: (reason: string) => SettingProblem,
 ): CommandGroup[] {
   const groups = new Map<string, { name: string; commands: Record<string, Command> }>();
   const owners = new Map<string, string>();
@@ -244,7 +293,7 @@ function groupsOf(
   const twin = all.find(({ name }, i) => all.findIndex((other) => other.name === name) < i);
   if (twin !== undefined)
     throw wrong(
-      `two of its entries would be the worker ${twin.name}, because "_" replaces "*" there. Change the pattern`,
+      `two of its entries would share the worker name ${twin.name}, because "*" becomes "_" in worker names. Change one of the patterns`,
     );
   return all;
 }

@@ -61,7 +61,8 @@ export interface ResidentProgram {
 const STOPS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGKILL"];
 
 function unanswered(stderr: string): ProverError {
-  const reason = "The program ended with exit code 0 without answering its job, so its result may be cut.";
+  const reason =
+    "The program exited with code 0 without responding to its job, so its result may be truncated.";
   return new ProverError("no-proof", `${reason} ${stderr}`.trim());
 }
 

@@ -23,7 +23,7 @@ export async function readResult(
   stdout: string,
 ): Promise<Result> {
   const output = systemNamed(system)?.output;
-  if (output === undefined) throw noProof(`this version cannot read proofs of the system ${system}`);
+  if (output === undefined) throw noProof(`this version of the pool can't read ${system} proofs`);
   const binary = protocolNamed(system)?.dialect !== undefined;
   const proof = await readContent(paths.proof, binary);
   if (proof === undefined) return parsed(output, fromStdout(output, stdout));
@@ -46,7 +46,7 @@ function parsed<Schema extends z.ZodType>(schema: Schema, output: unknown): z.ou
   const { success, data, error } = schema.safeParse(output);
   if (success) return data;
   const [issue] = error.issues;
-  throw noProof(`the output is not as expected (${issue?.path.join(".") || "object"}: ${issue?.message})`);
+  throw noProof(`the output has the wrong format (${issue?.path.join(".") || "object"}: ${issue?.message})`);
 }
 
 /** The last object that is a result. Without one, the last object, so that the error says what it lacks. */
@@ -67,7 +67,7 @@ async function readContent(path: string, binary: boolean): Promise<unknown> {
   try {
     const stats = await file.stat();
     if (!stats.isFile() || stats.size > RESULT_BYTES_MAX) {
-      throw noProof(`${path} is not a file of at most ${RESULT_BYTES_MAX} bytes`);
+      throw noProof(`${path} isn't a regular file, or is larger than ${RESULT_BYTES_MAX} bytes`);
     }
     return contentOf(path, await file.readFile(), binary);
   } finally {
@@ -88,5 +88,5 @@ function contentOf(path: string, bytes: Buffer, binary: boolean): unknown {
 }
 
 function noProof(reason: string): ProverError {
-  return new ProverError("no-proof", `The command ended with exit code 0, but ${reason}.`);
+  return new ProverError("no-proof", `The command exited with code 0, but ${reason}.`);
 }

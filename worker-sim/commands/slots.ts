@@ -130,7 +130,9 @@ export function createSlots(
     return lockGpu(device, signal, {
       share: all.filter((other) => other.device === device).indexOf(slot),
       onWait: () =>
-        onWait?.(`The proof waits for GPU ${device}, which another pool or entry of this machine uses.`),
+        onWait?.(
+          `The proof is waiting for GPU ${device}, which another pool or prover on this machine is using.`,
+        ),
       onWanted: () => onWanted(slot),
     });
   }

@@ -6,25 +6,32 @@ import { basename, delimiter, isAbsolute, join, normalize } from "node:path";
 /** The kernel reads no more of a script's first line. */
 const FIRST_LINE_BYTES = 256;
 
-const HAS_CRLF = "its lines end with CRLF, and a script needs LF";
+const HAS_CRLF = "it has Windows (CRLF) line endings";
 /** A space alone says nothing, because a folder's name may have one. */
 const HAS_ARGUMENTS = /^[^/]*\s|\s(?:\{|--?\w)/;
+
+const START_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: "it wasn't found",
+  EACCES: "permission denied",
+  EISDIR: "it is a directory",
+  ETXTBSY: "it is open for writing",
+};
 
 function remedyFor(program: string, reason: string, field: string): string {
   // The search for a program gives EACCES instead of ENOENT if a folder of the PATH cannot be read.
   if (/ENOENT|EACCES/.test(reason) && HAS_ARGUMENTS.test(program))
-    return `Give "${field}" the program and each argument as strings of their own, because no shell splits them`;
-  if (reason.includes("EACCES")) return `Allow it with \`chmod +x ${program}\``;
+    return `In "${field}", list the program and each argument as separate strings, because the command doesn't run in a shell`;
+  if (reason.includes("EACCES")) return `Make it executable with \`chmod +x ${program}\``;
   if (reason === HAS_CRLF) return "Save it with LF line endings";
   if (reason.includes("ETXTBSY")) return "Wait until its file has been written";
   if (/ENOMEM|EAGAIN|E[MN]FILE/.test(reason))
     return "Check this machine's memory and its limits on processes and open files";
-  return `Correct "${field}" in the PROVERS_FILE of the pool`;
+  return `Correct "${field}" in the pool's provers file`;
 }
 
 /** @param field the field of the PROVERS_FILE that names the program */
 export function notStarted(program: string, reason: string, field: string): string {
-  return `${program} could not be started: ${reason}. ${remedyFor(program, reason, field)}.`;
+  return `${program} could not be started: ${START_ERRORS[reason] ?? reason}. ${remedyFor(program, reason, field)}.`;
 }
 
 const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;
@@ -46,7 +53,7 @@ export function pathsWithoutFolder(
 ): readonly { readonly reason: string; readonly certain: boolean }[] {
   return args.flatMap((path) => {
     if (isAbsolute(path) || !/\w[./]\w|^\.\.?\/\w/.test(path) || !existsSync(join(folder, path))) return [];
-    const reason = `A command starts in an empty directory, so ${basename(program)} will not find ${path}. Write "{folder}/${normalize(path)}" in the PROVERS_FILE of the pool.`;
+    const reason = `A command starts in an empty directory, so ${basename(program)} will not find ${path}. Write "{folder}/${normalize(path)}" in the pool's provers file.`;
     return { reason, certain: path === scriptOf(program, args) };
   });
 }

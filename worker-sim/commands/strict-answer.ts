@@ -48,6 +48,6 @@ function failureIn(object: Fields): JobAnswer["failure"] {
   const stderr =
     typeof error === "string" && error !== ""
       ? error
-      : `The program answered with "${field}": ${JSON.stringify(value)}.`;
+      : `The program responded with "${field}": ${JSON.stringify(value)}.`;
   return { ...failureOf(object, field), ...ownKeyIn(object), stderr };
 }

@@ -125,7 +125,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
         if (!provesFromWitness(circuit))
           throw new ProverError(
             "files-missing",
-            'its entry needs "run" beside "witness", because the pool itself proves only from the zkey of a circom circuit',
+            'its entry needs "run" as well as "witness", because the built-in prover only supports circom circuits with a zkey',
           );
         assertWitnessFiles(entry, circuit);
         served.set(circuit.name, [circuit, entry]);

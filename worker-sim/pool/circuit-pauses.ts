@@ -5,7 +5,7 @@
 import { circuitPauseMs } from "./decisions.ts";
 import type { WorkerProblem } from "./problems.ts";
 
-const ADVICE = "Restart the pool with the right program, or register this one anew.";
+const ADVICE = "Restart the pool with the right program, or register this program under a new name.";
 
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();

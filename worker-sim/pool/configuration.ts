@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { accessSync, constants, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { addresses } from "../../process/addresses.ts";
-import { UsageProblem } from "../../process/problem.ts";
+import { SettingProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { type ProversFile, readProversFile } from "../commands/provers-file.ts";
 import { affordableThreads } from "../prover/memory-estimate.ts";
@@ -68,7 +68,7 @@ function wholeNumber(name: string, text: string | undefined, min: number, max: n
   if (text === undefined || text === "") return undefined;
   const value = Number(text);
   if (/^\d{1,15}$/.test(text) && value >= min && value <= max) return value;
-  throw new UsageProblem(`${name} is "${text}", but it must be a whole number from ${min} to ${max}.`);
+  throw new SettingProblem(name, `is "${text}", but it must be a whole number from ${min} to ${max}.`);
 }
 
 /** The id does not contain the name of the host, because all clients can see worker ids. */
@@ -81,7 +81,7 @@ function circuitNames(text: string | undefined): readonly string[] | undefined {
   const names = [...new Set(text.split(",").map((name) => name.trim()))];
   const wrong = names.find((name) => !identifier.safeParse(name.replaceAll("*", "x")).success);
   if (wrong === undefined) return names;
-  throw new UsageProblem(`CIRCUITS is "${text}", but "${wrong}" in it is not a circuit name or a pattern.`);
+  throw new SettingProblem("CIRCUITS", `is "${text}", but "${wrong}" isn't a valid circuit name or pattern.`);
 }
 
 function program(name: string, path: string): string {
@@ -91,11 +91,11 @@ function program(name: string, path: string): string {
   } catch {
     // A path that cannot be read gets the same advice as a directory.
   }
-  throw new UsageProblem(`${name} is "${path}", but it must be the path of a program that can be run.`);
+  throw new SettingProblem(name, `is "${path}", but it must be the path of an executable file.`);
 }
 
 function labelsIn(text: string): Readonly<Record<string, string>> {
-  const wrong = (reason: string) => new UsageProblem(`LABELS is "${text}", but ${reason}.`);
+  const wrong = (reason: string) => new SettingProblem("LABELS", `is "${text}", but ${reason}.`);
   const labels = new Map<string, string>();
   for (const pair of text.split(",").filter((part) => part.trim() !== "")) {
     const [, name, value] = /^([^\s="']{1,64})\s*=\s*([^=]{1,256})$/.exec(pair.trim()) ?? [];
@@ -104,7 +104,7 @@ function labelsIn(text: string): Readonly<Record<string, string>> {
         "it must look like size=large,gpu=a100, with names of up to 64 and values of up to 256 characters",
       );
     }
-    if (labels.has(name)) throw wrong(`${name} is in it twice`);
+    if (labels.has(name)) throw wrong(`${name} appears twice`);
     labels.set(name, value);
   }
   if (labels.size > LABELS_MAX) throw wrong(`it may have at most ${LABELS_MAX} labels`);
@@ -113,22 +113,22 @@ function labelsIn(text: string): Readonly<Record<string, string>> {
 
 function oneOf(name: string, text: string | undefined, words: readonly string[]): string | undefined {
   if (!text || words.includes(text)) return text;
-  throw new UsageProblem(`${name} is "${text}", but it must be ${words.join(" or ")}.`);
+  throw new SettingProblem(name, `is "${text}", but it must be ${words.join(" or ")}.`);
 }
 
 function gigabytes(name: string, text: string): number {
   if (/^\d*\.?\d+$/.test(text) && Number(text) > 0) return Number(text);
-  throw new UsageProblem(`${name} is "${text}", but it must be a number above 0, such as 7.5.`);
+  throw new SettingProblem(name, `is "${text}", but it must be a number above 0, such as 7.5.`);
 }
 
-/** @throws {UsageProblem} with the variable, its value and the allowed values */
+/** @throws {SettingProblem} with the variable, its value and the allowed values */
 export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration {
   const variable = env.TROIKA_URL ? "TROIKA_URL" : "MASTER_URL";
   const urls = addresses(variable, env.TROIKA_URL || env.MASTER_URL || DEFAULT_URL);
   const worker_id = env.WORKER_ID || randomWorkerId();
   const checked = identifier.safeParse(worker_id);
   if (!checked.success) {
-    throw new UsageProblem(`WORKER_ID is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
+    throw new SettingProblem("WORKER_ID", `is "${worker_id}", but it ${checked.error.issues[0]?.message}.`);
   }
   const token = env.TROIKA_TOKEN_FILE ? tokenFile(env.TROIKA_TOKEN_FILE) : env.TROIKA_TOKEN;
   const groth16_prover = oneOf("GROTH16_PROVER", env.GROTH16_PROVER, [

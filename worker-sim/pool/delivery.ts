@@ -46,7 +46,7 @@ export async function untilDefinite<Answer>(
     } catch (error) {
       signal.throwIfAborted();
       if (!(error instanceof ClientError) || afterRefusal(error.code, true) !== "repeat") throw error;
-      log(`${what} has no answer yet`, { code: error.code, error: error.message }, "warn");
+      log(`${what} not acknowledged yet`, { code: error.code, error: error.message }, "warn");
       onTrouble?.(error.message);
       const pause_ms = backoff(failures, { first_ms: 500, retry_after_ms: askedPause(error) });
       await sleep(pause_ms, undefined, { signal: AbortSignal.any([signal, cancelled]) });
@@ -153,7 +153,12 @@ export async function deliverProof(
     )
       return { type: "kept", import_age_ms: error.import_age_ms };
     if (cancelled.aborted)
-      return { type: "refused", code: "lease-superseded", message: "the task has ended", sent: true };
+      return {
+        type: "refused",
+        code: "lease-superseded",
+        message: "the task has already finished",
+        sent: true,
+      };
     if (!(error instanceof ClientError)) throw error;
     return { type: "refused", code: error.code, message: error.message, sent: error.status !== 0 };
   }
@@ -178,7 +183,7 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
     await spool.remove(result);
     const fields = { task_id, lease_id, spooled: "yes" };
     if (delivered.type === "completed") log("completed", fields);
-    else log("proof not taken", { ...fields, code: delivered.code, error: delivered.message });
+    else log("proof not accepted", { ...fields, code: delivered.code, error: delivered.message });
     return delivered.type === "completed";
   } catch (error) {
     if (!signal.aborted) log("spooled proof not delivered", { task_id, error: String(error) }, "warn");
@@ -195,7 +200,7 @@ export function keep(sender: Sender, spool: Spool, result: Finished, refusal: De
   const { task_id, lease_id } = result;
   const kept = { ...result, foreign: false, imported_at: importedAt(refusal) };
   log(
-    "proof kept: the cluster was founded anew, and does not know its lease yet",
+    "proof kept: the cluster was restored or recreated, and doesn't know its lease yet",
     { task_id, lease_id },
     "warn",
   );
@@ -284,7 +289,7 @@ export async function deliverFailure(
     );
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    log("failure not needed", { task_id: lease.task_id, code: error.code });
+    log("failure report not needed", { task_id: lease.task_id, code: error.code });
   }
 }
 

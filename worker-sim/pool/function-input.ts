@@ -20,7 +20,7 @@ export function functionInput(
   });
   if (isRounded) {
     const remedy = exact_numbers ? "read request.input_json" : "set exact_numbers: true";
-    log("a number of the input has lost digits", { task_id, remedy }, "warn");
+    log("a number in the input has lost precision", { task_id, remedy }, "warn");
   }
   return result;
 }

@@ -45,10 +45,15 @@ export async function drainWhenIdle(options: IdleExitOptions, signal: AbortSigna
     );
     const results = awaited.length + spool.redeliveries.size;
     if (results === 0) {
-      log("no work, so the pool ends", { idle_exit_ms });
+      log("no work, so the pool is exiting", { idle_exit_ms });
       return drain();
     }
-    if (!warned) log("no work, but the pool stays until its spool is empty", { results }, "warn");
+    if (!warned)
+      log(
+        "no work, but the pool will keep running until its spooled results are delivered",
+        { results },
+        "warn",
+      );
     warned = true;
   }
 }

@@ -114,7 +114,7 @@ export function createJobOutcomes(
         peak_memory_bytes: job.proved?.measured?.peak_memory_bytes,
         cancelled: job.cancel.signal,
         onTrouble(reason) {
-          jobs.note(job, `The result is not delivered yet: ${reason}`);
+          jobs.note(job, `The result hasn't been delivered yet: ${reason}`);
         },
       },
     );
@@ -142,7 +142,11 @@ export function createJobOutcomes(
     const other = code === "proof-invalid" ? otherProgramIn(message) : undefined;
     if (other !== undefined) await pauseCircuit(lease.circuit, other, true);
     const refused = code === "proof-invalid" && !other ? await job.proved?.onVerdict?.(false) : undefined;
-    log("proof not taken", { task_id, lease_id, code, error: message, output: refused?.output_file }, level);
+    log(
+      "proof not accepted",
+      { task_id, lease_id, code, error: message, output: refused?.output_file },
+      level,
+    );
     if (prover.resting) await options.onMachineFault();
     if (code === "invalid-request" || code === "too-large") {
       await deliverFailure(delivery, lease, { error_code: "not-deliverable", message, retryable: true });
@@ -156,7 +160,7 @@ export function createJobOutcomes(
    */
   async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
     jobs.move(job, "delivering");
-    jobs.note(job, "The result of an earlier attempt is not delivered yet.");
+    jobs.note(job, "The result of an earlier attempt hasn't been delivered yet.");
     results.set(job, result);
     report();
     const cancelled = once(job.cancel.signal, "abort").then(() => true);

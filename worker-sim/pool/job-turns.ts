@@ -126,7 +126,7 @@ export function createJobTurns(options: JobTurnsOptions, giveUp: (job: Job) => v
         await slot();
         const disk = disks.get(job);
         await disk?.all.begin(disk.own, job.abort.signal, () => {
-          jobs.note(job, "The proof waits until other tasks have left room on the disk.");
+          jobs.note(job, "The proof is waiting for other tasks to free disk space.");
           reservation?.suspend();
         });
         await reservation?.resume();

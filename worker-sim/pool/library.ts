@@ -340,7 +340,7 @@ async function circuitOf(
     } catch (error) {
       if (signal.aborted) return undefined;
       if (!(error instanceof ClientError) || isRefusal(error)) throw error;
-      log("the coordinator does not answer", { code: error.code, error: error.message }, "warn");
+      log("the cluster isn't responding", { code: error.code, error: error.message }, "warn");
       await pause(failures, signal, error);
     }
   }

@@ -35,7 +35,7 @@ import type { Subpool } from "./served-circuits.ts";
 import { openStorage } from "./storage.ts";
 
 const NO_ENTRY =
-  'The circuit has no wasm, and this pool has no entry for it in a PROVERS_FILE. Add one with a "witness" command, and restart the pool.';
+  'The circuit has no wasm, and this pool has no entry for it in a provers file. Add one with a "witness" command, and restart the pool.';
 
 export interface PoolGroupOptions {
   readonly configuration: PoolConfiguration;
@@ -61,7 +61,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const identities = await poolIdentities(configuration.identity_file);
   if (has_commands) {
     const ended = await killOrphansOfDeadPools();
-    if (ended > 0) log("ended processes that an earlier pool had left", { processes: ended }, "warn");
+    if (ended > 0) log("stopped processes left over from an earlier pool", { processes: ended }, "warn");
   }
   const { cache, spool } = await openStorage({ ...configuration, hosts, store: client.files }, env, log);
   const over = new AbortController();
@@ -96,7 +96,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const is_confined = program !== undefined && cores !== undefined && cores < availableParallelism();
   const core_sets = is_confined ? openCoreSets(cores) : undefined;
   if (is_confined && core_sets === undefined)
-    log("RAPIDSNARK uses all cores, because only the program taskset can keep it to PROOF_CORES", {}, "warn");
+    log("rapidsnark will use all cores. Install taskset to limit it to PROOF_CORES", {}, "warn");
   const rapidsnark =
     program === undefined
       ? undefined
@@ -114,7 +114,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       avx2: configuration.groth16_prover !== "built-in-no-avx2",
       spareBytes: () => common.machine.spare_bytes,
       fallbacks: common.machine,
-      onUnusable: (reason) => log("snarkjs replaces the built-in prover", { reason }, "warn"),
+      onUnusable: (reason) => log("using snarkjs instead of the built-in prover", { reason }, "warn"),
       store: cache.derived,
       onSwitch(circuit, points) {
         metrics.keySwitched();
@@ -129,7 +129,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
       onFault(circuit) {
         metrics.proverFailed();
         log(
-          "the built-in prover has failed, so snarkjs proves this circuit from now on",
+          "the built-in prover failed, so snarkjs will prove this circuit from now on",
           { circuit },
           "warn",
         );

@@ -332,7 +332,7 @@ export function createPool(options: PoolOptions): Pool {
     await Promise.race([runner.finished(), deadline]);
     runner.abandon();
     await Promise.race([runner.finished(), sleep(CLOSING_MS, undefined, { signal: ended.signal })]);
-    if (jobs.size > 0) log("left without an answer", { held: jobs.size }, "warn");
+    if (jobs.size > 0) log("disconnected without the cluster's acknowledgment", { held: jobs.size }, "warn");
     const signal = AbortSignal.timeout(CLOSING_MS);
     await client.workers.remove(worker_id, { retry_for_ms: 0, signal }).catch((error: unknown) => {
       log("not removed", { error: String(error) }, "warn");

@@ -38,13 +38,13 @@ export function watchProblems({ find, onChange, log, signal }: ProblemsOptions):
 
   async function check(): Promise<boolean> {
     const now = await find().catch((error: unknown) => [
-      { reason: `The machine cannot be checked: ${error}` },
+      { reason: `The pool's check of this machine failed: ${error}` },
     ]);
     const changed = JSON.stringify(now) !== JSON.stringify(found);
     found = now;
-    if (changed && found.length === 0) log("takes tasks again");
+    if (changed && found.length === 0) log("accepting tasks again");
     for (const { circuit, reason, partial } of changed ? found : [])
-      log(partial ? "takes fewer tasks" : "takes no tasks", { circuit, reason }, "warn");
+      log(partial ? "accepting fewer tasks" : "not accepting tasks", { circuit, reason }, "warn");
     clearTimeout(timer);
     const again = async () => signal.aborted || ((await check()) && onChange());
     if (found.length > 0) timer = setTimeout(again, CHECK_EVERY_MS).unref();

@@ -86,7 +86,7 @@ async function followList(
       .filter((name) => name !== noop.name && isAllowed(name) && !names.has(name))
       .join(",");
     if (unknown !== "" && unknown !== reported_unknown)
-      log("the pool's settings name circuits that the cluster does not have yet", { unknown });
+      log("the pool's settings list circuits that the cluster does not have yet", { unknown });
     reported_unknown = unknown;
   }
 
@@ -123,7 +123,7 @@ async function followList(
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof ClientError)) throw error;
-      log("circuits not read", { code: error.code, error: error.message }, "warn");
+      log("couldn't fetch the list of circuits", { code: error.code, error: error.message }, "warn");
       const pause_ms = backoff(failures++, {
         first_ms: 500,
         max_ms: read_every_ms,

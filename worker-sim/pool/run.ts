@@ -60,7 +60,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
       log("metrics", { port });
     } catch (error) {
       // The pool can prove without metrics.
-      log("no metrics", { port: metrics_port, error: String(error) }, "warn");
+      log("couldn't serve metrics", { port: metrics_port, error: String(error) }, "warn");
     }
   }
   try {

@@ -267,7 +267,9 @@ export class ServedCircuits {
     await this.#releaseFiles(entry);
     entry.state = "dormant";
     entry.dropped_at = Date.now();
-    this.#options.log("circuit dropped for lack of room, until it has tasks", { circuit: circuit.name });
+    this.#options.log("circuit evicted until it has tasks, to make space for others", {
+      circuit: circuit.name,
+    });
   }
 
   /**
@@ -296,7 +298,7 @@ export class ServedCircuits {
     }
     try {
       if (this.#isFull(entry)) {
-        const message = `one pool announces at most ${ANNOUNCED_MAX} circuits, and this cluster does not tell it which have tasks. Upgrade the cluster, or set CIRCUITS and start another pool for the others.`;
+        const message = `a pool can offer at most ${ANNOUNCED_MAX} circuits, and this cluster is too old to report which ones have tasks. Upgrade the cluster, or set CIRCUITS and start another pool for the others.`;
         throw new ProverError("unknown-circuit", message);
       }
       entry.state = "preparing";

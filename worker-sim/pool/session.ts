@@ -1,9 +1,10 @@
 /** Registers a worker with the cluster and sends its heartbeats. The worker registers again when the cluster no longer knows it. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { sentence } from "../../process/sentence.ts";
 import type { HeartbeatAnswer, HeartbeatRequest, Registered, Registration } from "../../src/api/workers.ts";
 import { backoff } from "../../src/client/backoff.ts";
-import { askedPause, isRefusal } from "../../src/client/errors.ts";
+import { askedPause, hasCode, isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../src/state-machine/records.ts";
@@ -26,9 +27,11 @@ export class PoolRefused extends Error {
   override readonly name = "PoolRefused";
 }
 
+const TOKEN_ADVICE = "The pool needs a prover token, which `troika token NAME prover` creates.";
+
 function superseded(worker_id: string): PoolRefused {
   return new PoolRefused(
-    `Another process has registered as worker ${worker_id}: give each pool a WORKER_ID of its own.`,
+    `Another process has registered as worker ${worker_id}. Give each pool a different WORKER_ID.`,
   );
 }
 
@@ -129,10 +132,15 @@ export function createSession(options: SessionOptions): Session {
         if (circuits.length === 0 && offer.circuits.length > 0 && !is_limited) {
           // The cluster's own warning is preferred, because the pool cannot tell whether the circuit is unregistered or has another key there.
           const reason =
-            registered.warnings?.join(". ") ?? "they are not registered there, or have other keys";
+            registered.warnings?.join(". ") ??
+            "they aren't registered in the cluster, or have different keys";
           // This is only a warning, because another worker of the same pool can still get work.
           const refused = { circuits: offered.join(","), reason };
-          log("no work will come for circuits that the coordinator does not accept", refused, "warn");
+          log(
+            "the cluster rejected these circuits, so this worker won't receive tasks for them",
+            refused,
+            "warn",
+          );
         }
         options.onRegistered(registered, offer);
         return registered;
@@ -143,10 +151,11 @@ export function createSession(options: SessionOptions): Session {
         // can be replaced.
         const waits = options.holdsLeases() || (lease_ms > 0 && error.status === 401);
         if (isRefusal(error) && !waits) {
-          throw new PoolRefused(`The coordinator refuses this pool: ${error.message}.`.replace(/\.\.$/, "."));
+          const advice = hasCode(error, "unauthorized", "role-not-allowed") ? ` ${TOKEN_ADVICE}` : "";
+          throw new PoolRefused(`${sentence(error.message)}${advice}`);
         }
         if (failures >= SILENT_FAILURES || !error.retryable || askedPause(error)) {
-          log("registration has no answer yet", { code: error.code, error: error.message }, "warn");
+          log("not registered yet, retrying", { code: error.code, error: error.message }, "warn");
         }
         await pause(failures, signal, error);
       }
@@ -179,7 +188,7 @@ export function createSession(options: SessionOptions): Session {
     const is_restored = founding_id !== undefined && (refusal.founding_id ?? founding_id) !== founding_id;
     if (!is_restored) throw superseded(worker_id);
     if (!options.mayRegister()) return;
-    log("the cluster was restored from a backup, so the pool registers again", {}, "warn");
+    log("the cluster was restored from a backup, so the pool is registering again", {}, "warn");
     await announce();
     founding_id = refusal.founding_id;
   }

@@ -111,7 +111,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   const unwritten = new Set<string>();
 
   function warn(error: NodeJS.ErrnoException): undefined {
-    if (error.code !== "ENOENT" && !failing) log("the spool has a problem", { error: error.message }, "warn");
+    if (error.code !== "ENOENT" && !failing) log("spool error", { error: error.message }, "warn");
   }
 
   async function files(): Promise<readonly Entry[]> {
@@ -126,7 +126,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
       const foreign = !theirs.some((url) => urls.includes(url));
       return { ...result, foreign, output: result.output && pathOf(result, "output") };
     } catch {
-      throw new Error(`${path} is not a result`);
+      throw new Error(`${path} isn't a spooled result`);
     }
   }
 
@@ -154,7 +154,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     } catch (error) {
       if (!failing)
         log(
-          "results are not spooled, so a restart would lose them: set SPOOL_DIR",
+          "results are not spooled, so a restart would lose them. Set SPOOL_DIR to a writable directory",
           { error: String(error) },
           "warn",
         );

@@ -1,6 +1,8 @@
 /** Reads the pool's token from a file, so that the token can be rotated while the pool runs. */
-import { readFileSync, statSync } from "node:fs";
-import { UsageProblem } from "../../process/problem.ts";
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { describeError } from "../../process/system-error.ts";
+import { SettingProblem } from "../../process/problem.ts";
 import { decodeText } from "../../src/api/json-file.ts";
 
 function read(path: string): string {
@@ -9,21 +11,33 @@ function read(path: string): string {
   return token;
 }
 
+/** Shows the path only if it exists, because the user may have passed the token itself by mistake. */
+function complaintAbout(path: string, error: unknown): string {
+  const inside = join(path, "token");
+  switch ((error as NodeJS.ErrnoException).code) {
+    case "EISDIR":
+      return `must be a file, but ${path} is a directory.${existsSync(inside) ? ` Did you mean ${inside}?` : ""}`;
+    case "ENOENT":
+      return "points to a file that doesn't exist. Check the path, or set TROIKA_TOKEN to pass the token itself.";
+    case "EACCES":
+      return "points to a file that this user can't read. Change its owner with chown.";
+    case undefined:
+      return "must point to a file that contains one token and nothing else.";
+    default:
+      return `is unreadable (${describeError(error, "the path")}).`;
+  }
+}
+
 /**
  * Reads the file for each request. While it is missing or empty, as in the middle of a replacement, the last token is used.
- * @throws {UsageProblem} if there is no token at first
+ * @throws {SettingProblem} if there is no token at first
  */
 export function tokenFile(path: string): () => string {
   let token: string;
   try {
     token = read(path);
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const remedy = code === "EACCES" ? " Give it to the user of this process with chown." : "";
-    // The error does not show the path, because the user may have put the token itself into `TROIKA_TOKEN_FILE`.
-    throw new UsageProblem(
-      `TROIKA_TOKEN_FILE names a file, but ${code ? `it cannot be read (${code})` : message}.${remedy}`,
-    );
+    throw new SettingProblem("TROIKA_TOKEN_FILE", complaintAbout(path, error));
   }
   return () => {
     try {

@@ -48,7 +48,7 @@ async function read({ recipient, envelope }: Sealed, identities: Identities): Pr
   try {
     const plain = plainText.parse(parseExactJson(bytes));
     if (plain.result_to && !(await isRecipient(plain.result_to)))
-      throw new Error("result_to has a typing error");
+      throw new Error("result_to isn't a valid recipient");
     return plain;
   } catch (cause) {
     throw sealedError("envelope-invalid", cause instanceof z.ZodError ? z.prettifyError(cause) : cause);

@@ -1,6 +1,6 @@
 /** Gives a prover the plain input of a sealed task, and lets nothing of it out but the proof. */
 import { rm } from "node:fs/promises";
-import { UsageProblem } from "../../process/problem.ts";
+import { SettingProblem } from "../../process/problem.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { RECIPIENTS_MAX, type SealedInput } from "../../src/api/sealed.ts";
 import type { Identities } from "../../src/client/age.ts";
@@ -25,12 +25,13 @@ export interface Unsealing {
   readonly abiOf?: (circuit: string) => Abi | undefined;
 }
 
-/** @throws {UsageProblem} */
+/** @throws {SettingProblem} */
 export async function poolIdentities(path: string | undefined): Promise<Identities> {
   const identities = path ? await readIdentityFile("TROIKA_IDENTITY_FILE", path) : new Map();
   if (identities.size <= RECIPIENTS_MAX) return identities;
-  throw new UsageProblem(
-    `TROIKA_IDENTITY_FILE is "${path}", but it may have at most ${RECIPIENTS_MAX} keys.`,
+  throw new SettingProblem(
+    "TROIKA_IDENTITY_FILE",
+    `is "${path}", but it may have at most ${RECIPIENTS_MAX} keys.`,
   );
 }
 
@@ -39,7 +40,7 @@ function withoutReasons(turn: Turn): Turn {
   return {
     ...turn,
     stalled: (reason, by) =>
-      turn.stalled(reason && `A file waits for ${by === "room" ? "room on the disk" : "its server"}.`, by),
+      turn.stalled(reason && `A download is waiting for ${by === "room" ? "disk space" : "its server"}.`, by),
   };
 }
 
@@ -65,7 +66,7 @@ export function unsealingProver(
       if (job.sealed === undefined) {
         if (identities.size === 0 || !(("troika_envelope" satisfies keyof SealedInput) in Object(job.input)))
           return prover.prove(job, options);
-        const message = "A router of an older version has handed out this sealed task.";
+        const message = "This sealed task was assigned by a router that is too old to support sealing.";
         throw new ProverError("files-missing", message, { fault: "transient" });
       }
       const { job: opened, result_to } = await openEnvelope(job, job.sealed, identities);
@@ -84,7 +85,8 @@ export function unsealingProver(
       try {
         if (result_to === undefined) throw sealedError("result-to-missing");
         turn?.proved();
-        const onFull = () => turn?.stalled("The result waits for room on the disk to be sealed.", "room");
+        const onFull = () =>
+          turn?.stalled("The pool is waiting for disk space to encrypt the result.", "room");
         return {
           ...proved,
           output: await encryptResult(proved.output, result_to, { signal: rest.signal, onFull }),

@@ -126,7 +126,7 @@ export class AddressBook implements Fallback {
   noteFounding(founding_id: string | undefined): void {
     if (founding_id === undefined || (this.founding_id ?? founding_id) === founding_id) return;
     this.#options.log(
-      "the cluster has a new founding, so the pool forgets the learned addresses",
+      "the cluster was restored or recreated, so the pool is discarding its learned addresses",
       {},
       "warn",
     );
@@ -195,11 +195,15 @@ export class AddressBook implements Fallback {
     const urls = ours.filter(({ serves }) => serves || state === "silent").map(({ url }) => url);
     if (urls.length > 0) {
       if (!this.isAway)
-        log("no configured address serves, so the pool uses learned ones", { urls: urls.join() }, "warn");
+        log(
+          "no configured address is working, so the pool is using learned ones",
+          { urls: urls.join() },
+          "warn",
+        );
       this.#checked = { urls: spread(urls, worker_id), at };
       return;
     }
-    if (this.isAway && state !== "silent") log("the pool uses its configured addresses again");
+    if (this.isAway && state !== "silent") log("the pool is using its configured addresses again");
     this.#checked = undefined;
     if (state === "silent" && asked.length > 0) this.#advise(founded.map(({ url }) => url));
   }
@@ -208,8 +212,8 @@ export class AddressBook implements Fallback {
   #advise(foreign: readonly string[]): void {
     const message =
       foreign.length > 0
-        ? "learned addresses show another founding, so they get no token: if the cluster was restored, set TROIKA_URL to its addresses and restart the pool"
-        : "no configured or learned address answers: if the cluster has moved, set TROIKA_URL to its addresses and restart the pool";
+        ? "the learned addresses now belong to a different cluster, so the pool won't send them its token. If the cluster was restored, set TROIKA_URL to its addresses and restart the pool"
+        : "no configured or learned address responds. If the cluster has moved, set TROIKA_URL to its addresses and restart the pool";
     if (message === this.#advised.message && isWithin(ADVICE_EVERY_MS, this.#advised.at)) return;
     this.#advised = { message, at: Date.now() };
     this.#options.log(message, { urls: (foreign.length > 0 ? foreign : this.known).join() }, "warn");

@@ -28,7 +28,8 @@ async function readOwn(path: string): Promise<Learned> {
     // The file decides where the token goes, and other users may be able to write to its folder.
     if (process.getuid !== undefined && (stats.uid !== process.getuid() || (stats.mode & 0o002) !== 0))
       throw new Error("another user can change it");
-    if (!stats.isFile() || stats.size > BYTES_MAX) throw new Error("it is not a small file");
+    if (!stats.isFile() || stats.size > BYTES_MAX)
+      throw new Error("it is too large, or isn't a regular file");
     return learned.parse(JSON.parse(await file.readFile("utf8")));
   } finally {
     await file.close();
@@ -62,7 +63,11 @@ export function openMemory(directory: string, configured: readonly string[], log
       is_failing = false;
     } catch (error) {
       if (!is_failing)
-        log("a restart would lose the learned addresses: set SPOOL_DIR", { error: String(error) }, "warn");
+        log(
+          "a restart would lose the learned addresses. Set SPOOL_DIR to a writable directory",
+          { error: String(error) },
+          "warn",
+        );
       is_failing = true;
     }
   }
@@ -70,9 +75,8 @@ export function openMemory(directory: string, configured: readonly string[], log
   return {
     read: () =>
       readOwn(path).catch((error: NodeJS.ErrnoException) => {
-        const reason = error instanceof z.ZodError ? "it has another format" : error.message;
-        if (error.code !== "ENOENT")
-          log("the file of learned addresses is ignored", { path, reason }, "warn");
+        const reason = error instanceof z.ZodError ? "its format isn't recognized" : error.message;
+        if (error.code !== "ENOENT") log("ignoring the file of learned addresses", { path, reason }, "warn");
         return undefined;
       }),
     write(value) {

@@ -41,7 +41,7 @@ export function reachabilityCheck(
       log("some addresses in TROIKA_URL do not lead to the cluster", { urls: broken.join() }, "warn");
     if (isDependent)
       log(
-        "this pool can reach only one host, and will stop if that host fails: unless it connects through a load balancer, list one reachable DNS name per host in TROIKA_URL",
+        "this pool can reach only one host, and will stop if that host fails. Unless it connects through a load balancer, list one reachable DNS name per host in TROIKA_URL",
         { urls: reachable.join() },
         "warn",
       );

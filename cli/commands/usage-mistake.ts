@@ -1,0 +1,41 @@
+/** Explains a command line that Commander has rejected. */
+import type { Command, CommanderError } from "commander";
+import { sentence } from "../../process/sentence.ts";
+import { nearMiss } from "../../src/config/near-miss.ts";
+
+/** Commander treats an unknown subcommand as an argument if the command also works without one. */
+function unknownSubcommand(called: Command): string | undefined {
+  const [verb = "-"] = called.args;
+  if (called.parent === null || called.commands.length === 0 || verb.startsWith("-")) return undefined;
+  const verbs = called
+    .createHelp()
+    .visibleCommands(called)
+    .map((command) => command.name());
+  const meant = nearMiss(verb, verbs);
+  return `Unknown command '${verb}'. ${meant ? `Did you mean ${meant}?` : `Available commands: ${verbs.join(", ")}.`}`;
+}
+
+export function usageMistake({ code, message }: CommanderError, called: Command): string {
+  const unknown = unknownSubcommand(called);
+  if (unknown !== undefined) return unknown;
+  const { args, registeredArguments } = called;
+  if (code === "commander.unknownOption" && args.some((word) => /^--token(=|$)/.test(word)))
+    return "There is no --token flag, because other users can see a command's arguments. Set TROIKA_TOKEN or TROIKA_TOKEN_FILE instead.";
+  const missing = code === "commander.missingArgument" && registeredArguments[args.length];
+  if (missing) return `The <${missing.name()}> argument is missing (${missing.description}).`;
+  const fact = sentence(
+    message
+      // The value of an unknown flag may be private.
+      .replace(/^(error: unknown option '[^=']*)=.*'/s, "$1'")
+      .replace(/^error: option '(\S+) \S+' argument ('.*') is invalid/s, "Invalid value $2 for $1")
+      .replace(/^error: command-argument value ('.*') is invalid for argument '(\w+)'/s, "Invalid $2 $1")
+      .replace(/^error: option '(\S+) (\S+)' argument missing/, "$1 needs a value: $1 $2")
+      .replace(/^error: (.)/, (_, first: string) => first.toUpperCase())
+      .replace(/\n\((.*)\)$/, ". $1"),
+  );
+  if (code === "commander.unknownOption" && called.commands.length > 0 && called.parent === null)
+    return `${fact} Put a command's flags after its name.`;
+  const isSplitJson =
+    code === "commander.excessArguments" && args.some((word) => /^\{|^\w+:(?!\/)/.test(word));
+  return isSplitJson ? `${fact} Put JSON in single quotes, so that the shell doesn't split it.` : fact;
+}
