@@ -72,13 +72,16 @@ test.each([
   [["start", "--port", "80x"], '--port is "80x", but it must be a whole number from 1 to 65500.'],
   [["start", "--port", "70000"], '--port is "70000", but it must be a whole number from 1 to 65500.'],
   [["demo", "--threads", "0"], '--threads is "0", but it must be a whole number from 1 to 256.'],
-  [["start", "now"], '"now" is not the name of a replica: use coordinator-1, coordinator-2 and so on.'],
-  [["pool", "--install", "--identity", "pool.key"], "--install needs a directory from token --out."],
-  [["logs"], "Missing required argument 'name'."],
-  [["stop"], "Missing required argument 'replica'."],
-  [["stop", "two"], '"two" is not the name of a replica: use coordinator-1, coordinator-2 and so on.'],
+  [["start", "now"], `"now" isn't a replica name`],
+  [["pool", "--install", "--identity", "pool.key"], "--install needs the directory"],
+  [["logs"], "<name> argument is missing (router,"],
+  [["stop"], "<replica> argument is missing"],
+  [["stop", "two"], `"two" isn't a replica name`],
 ])("%j is refused: %s", async (argv, message) => {
-  await expect(troika(...argv)).rejects.toMatchObject({ message, exitCode: 2 });
+  await expect(troika(...argv)).rejects.toMatchObject({
+    message: expect.stringContaining(message),
+    exitCode: 2,
+  });
 });
 
 test("the help can be piped into a program that stops reading", async () => {

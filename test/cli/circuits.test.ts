@@ -118,7 +118,7 @@ test("submit says that no worker proves the circuit", async () => {
   const task = { circuit: "unproved", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
   const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
   await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
-  expect(print.mock.calls.join("\n")).toContain("no active worker proves unproved: the log of your");
+  expect(print.mock.calls.join("\n")).toMatch(/No pool is active.* pool`/);
 });
 
 test("submit says of a circuit without files that a pool needs a command for it: its log says nothing", async () => {
@@ -129,7 +129,7 @@ test("submit says of a circuit without files that a pool needs a command for it:
   await register("commands", `@${path("definition.json")}`, { ...target, unchecked: false });
   const task = { circuit: "commands", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
   await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
-  expect(print.mock.calls.join("\n")).toContain("says why, unless its PROVERS_FILE has no command");
+  expect(print.mock.calls.join("\n")).toContain("pool --provers-file FILE");
 });
 
 test("a file of this machine is uploaded, and the local cluster serves it to older pools by its URL", async () => {
@@ -149,7 +149,7 @@ test("a file of this machine is uploaded, and the local cluster serves it to old
 });
 
 test.each<[string, Parameters<typeof add>[1], RegExp]>([
-  ["a missing key", { key: "/nowhere/key.json" }, /^\/nowhere\/key\.json cannot be read: ENOENT/],
+  ["a missing key", { key: "/nowhere/key.json" }, /^\/nowhere\/key\.json doesn't exist/],
   ["another file than a key", { key: path("key.txt") }, /key\.txt is not a verifying key: create one with/],
   ["a missing wasm", { wasm: "/nowhere/a.wasm" }, /^\/nowhere\/a\.wasm cannot be read: ENOENT/],
   [

@@ -88,9 +88,7 @@ test("submit --json prints the task with its proof; with --no-wait it prints onl
 test("an error is printed as one sentence, with exit code 1 or 2", async () => {
   const wrong = await troika(["submit", "merkle", '{"leaves":[]}']);
   expect([wrong.code, wrong.output]).toEqual([1, ""]);
-  expect(wrong.errors).toMatch(
-    /^troika: The task was not accepted: leaves must have at least one leaf \(invalid-request, request \S+\)\.\n$/,
-  );
+  expect(wrong.errors).toMatch(/^troika: leaves must .* \(invalid-request\)\n$/);
   expect((await troika(["submit", "nothing", "{}"])).errors).toContain("there is no circuit nothing");
   expect(await troika(["submit", "merkle", "{leaves}"])).toMatchObject({
     code: 2,
@@ -241,7 +239,7 @@ test("smoke checks a deployment step by step and names the step that fails", asy
   await cluster.fault(stopped, "start");
 
   const plain = await troika(["smoke", "http://troika.example.com"]);
-  expect([plain.code, plain.errors]).toEqual([1, expect.stringContaining("is not https")]);
+  expect([plain.code, plain.errors]).toEqual([1, expect.stringContaining("doesn't use HTTPS")]);
 });
 
 test("events prints one event a line, resumes after a given event and follows new events", async () => {

@@ -143,7 +143,7 @@ test("each file of a folder is a task with its name, and the next run proves onl
   expect(listed).toMatch(/^NAME +TASK.*\n8\.bin +[\w-]{36} +failed/s);
   expect(listed).toContain("-a <b>\\n\\u001b[2J");
   const [{ task_id = "" } = {}] = (await client.tasks.list({ tag: "run", status: "failed" })).items;
-  await expect(printed("watch", task_id)).rejects.toThrow(`Task 8.bin (${task_id}) ended as failed`);
+  await expect(printed("watch", task_id)).rejects.toThrow(`Task 8.bin (${task_id}) failed`);
 
   written("blocks/8.bin", "eight");
   expect(await submit(...flags)).toContain("7 of 7 results are in proofs, 6 of them from an earlier run.");
@@ -152,7 +152,7 @@ test("each file of a folder is a task with its name, and the next run proves onl
   written("blocks/7.bin", "SEVEN");
   symlinkSync(path("nowhere"), path("blocks/9.bin"));
   expect(await submit(...flags)).toMatch(
-    /Nothing was submitted:\nproofs\/7\.bin is not the result of blocks\/7\.bin as it is now.*\nblocks\/9\.bin cannot be read/,
+    /Nothing was submitted:\nproofs\/7\.bin already exists.* blocks\/7\.bin.*\nblocks\/9\.bin cannot be read/,
   );
 });
 
@@ -173,12 +173,12 @@ test("a file that changes or goes during the run fails alone, and a full store o
 });
 
 test.each([
-  [["block", "--as-file", "a", "--each", "in/", "--out", "in"], "--out must be another folder"],
-  [["block", "--as-file", "a"], "flag --each"],
+  [["block", "--as-file", "a", "--each", "in/", "--out", "in"], "must be different directories"],
+  [["block", "--as-file", "a"], "requires --each"],
   [["block", "--as-file", "A.bin", "--each", "."], "--as-file must be a name"],
   [["merkle", "--as-file", "a", "--each", ".", "--no-wait"], "--as-file is only for registered circuits"],
-  [["block", "--as-file", "a", "--each", "package.json", "--no-wait"], "--as-file needs a folder"],
-  [["block", "--as-file", "a", "--file", "a=package.json", "--each", "."], "both have the name a"],
+  [["block", "--as-file", "a", "--each", "package.json", "--no-wait"], "package.json isn't a directory"],
+  [["block", "--as-file", "a", "--file", "a=package.json", "--each", "."], "both use the name a"],
 ])("%j is refused", async (args, message) => {
   expect(await submit(...args)).toContain(message);
 });
@@ -204,7 +204,7 @@ test("a run of release 0.4.0 continues with its saved result and its journal", a
   const { body, idempotency_key } = JSON.parse(readFileSync(join(records, entry), "utf8"));
   const { task_id } = await client.tasks.submit("echo", body, { idempotency_key });
   const sealed = [...plain.slice(0, 3), "--out", path("released/sealed"), "--seal", body.sealed.recipient];
-  expect(await submit(...sealed, "--no-wait")).toContain("1 of 1 inputs are submitted");
+  expect(await submit(...sealed, "--no-wait")).toContain("1 of 1 inputs were submitted");
   expect((await client.tasks.list({ circuit: "echo", status: "pending" })).items).toMatchObject([
     { task_id },
   ]);

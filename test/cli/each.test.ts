@@ -111,7 +111,7 @@ test("a run continues through a full backlog and a lost leader, names its failur
   });
   expect(interrupted).toMatchObject({
     code: 1,
-    text: expect.stringMatching(/^Waiting, because .*allowed.*the same command continues/s),
+    text: expect.stringMatching(/^Waiting, because .*allowed.*same command to resume/s),
   });
   // Submissions that arrive together can exceed the limit a little.
   expect((await client.tasks.list({ tag: "run" })).items.length).toBeLessThan(14);
@@ -129,7 +129,7 @@ test("a run continues through a full backlog and a lost leader, names its failur
   const second = await submit(...flags);
   expect(second.code).toBe(1);
   expect(second.text).toMatch(
-    /inputs\.jsonl:3: crash: Traceback: … KeyError \(task \S+\)\ninputs\.jsonl:16: priority .* \(refused\)\n14 of 16 results are in out\.\n2 of 16 inputs failed/,
+    /inputs\.jsonl:3: crash: Traceback: … KeyError \(task \S+\)\ninputs\.jsonl:16: priority .* \(rejected\)\n14 of 16 results are in out\.\n2 of 16 inputs failed/,
   );
   const good = [1, 2, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14];
   expect(results(path("out"))).toEqual({
@@ -151,7 +151,7 @@ test("a run continues through a full backlog and a lost leader, names its failur
 
   written("inputs.jsonl", ['{"n":0}', ...lines].join("\n"));
   expect((await submit(...flags)).text).toContain(
-    "Nothing was submitted:\nout/1 is not the result of inputs.jsonl:1 as it is now",
+    "Nothing was submitted:\nout/1 already exists, and isn't the result of the current inputs.jsonl:1",
   );
   expect(results(path("out"))[1]).toBe("result 1");
 });
@@ -167,7 +167,7 @@ test("a result that the store has lost fails only its input, which is proved aga
   const flags = ["echo", "--each", written("lost.jsonl", '{"n":901}\n{"n":902}'), "--out", path("lost")];
   const { code, text } = await submit(...flags);
   expect(text).toContain(
-    `lost.jsonl:1: the store has lost the result: restore it, or delete the task to prove it again (task ${task_id})`,
+    `lost.jsonl:1: the file store has lost the result. Restore it from a backup, or delete the task to prove it again (task ${task_id})`,
   );
   expect([code, results(path("lost"))]).toEqual([1, { 2: "proof 902" }]);
 
@@ -184,7 +184,7 @@ test("the files of a folder are inputs with exact numbers, and each gets the fil
   for (const other of ["._block.7.json", "notes.txt"]) written(`in put/${other}`, "no JSON");
   const flags = ["echo", "--each", path("in put"), "--file", `key=${written("key", "key")}`];
   expect((await submit(...flags, "--no-wait")).text).toMatch(
-    /leaves out notes\.txt\.\n3 of 3 inputs are submitted/,
+    /Skipping notes\.txt\.\n3 of 3 inputs were submitted/,
   );
   await startProver(
     "two",
@@ -197,7 +197,7 @@ test("the files of a folder are inputs with exact numbers, and each gets the fil
     größer: '{"wei":1234567890123456790} 3',
   });
   written("key", "another");
-  expect((await submit(...flags, "--out", path("named"))).text).toContain("named/block.7 is not the result");
+  expect((await submit(...flags, "--out", path("named"))).text).toContain("named/block.7 already exists");
 });
 
 test.each([
@@ -205,13 +205,13 @@ test.each([
     '{"n":101}\n\n{"n":secret}\n7\n',
     /:\nwrong\.jsonl:3 is not valid JSON \([^"]*\)\.\nwrong\.jsonl:4 must be a JSON object\.$/,
   ],
-  ['{"n":101}\n{"n":102,"expect":{"prefix":"0x01"}}', /wrong\.jsonl:2 has expect among its inputs/],
-  ['{"n":101}\n{"n":102,"priority":1}\n7', /In wrong\.jsonl:2, priority is sent as a part of the input/],
+  ['{"n":101}\n{"n":102,"expect":{"prefix":"0x01"}}', /wrong\.jsonl:2 has "expect" among/],
+  ['{"n":101}\n{"n":102,"priority":1}\n7', /In wrong\.jsonl:2, priority is being sent as/],
   ['[{"n":101},\r\n\r\n7]', /wrong\.jsonl:3 \(item 2\) must be a JSON object/],
-  ['[{"n":101},{"n":102}', /The list in wrong\.jsonl does not end/],
-  ['[{"n":101}]\n[{"n":102}]', /wrong\.jsonl:2 goes on after the end of the list/],
-  ['{\n"n":101\n}', /^wrong\.jsonl has an input of several lines[^\n]*$/],
-  ["n\tm\n1\t2", /is a table.*--ifs tab/],
+  ['[{"n":101},{"n":102}', /wrong\.jsonl is never closed/],
+  ['[{"n":101}]\n[{"n":102}]', /wrong\.jsonl:2 has extra text/],
+  ['{\n"n":101\n}', /^wrong\.jsonl has an input that spans several lines[^\n]*$/],
+  ["n\tm\n1\t2", /looks like CSV.*--ifs tab/],
   [Buffer.from('{"n":"größer"}', "latin1"), /neither UTF-8 nor UTF-16/],
   ["\n", /has no inputs/],
 ])("nothing of %j is submitted", async (content, message) => {
@@ -265,7 +265,7 @@ test("Ctrl-C says that the tasks go on, and how to continue or cancel", async ()
   child.kill("SIGINT");
   expect(await printed).toEqual([
     expect.stringContaining("0 of 1 results"),
-    expect.stringMatching(/the same command continues the run\.\n.* cancel --circuit echo --tag 'a run'\n$/),
+    expect.stringMatching(/same command to resume\.\n.* cancel --circuit echo --tag 'a run'\n$/),
     [null, "SIGINT"],
   ]);
   await troika("cancel", "--circuit", "echo", "--tag", "a run", "--url", cluster.url);

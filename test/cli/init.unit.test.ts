@@ -40,7 +40,7 @@ test.each(["wrangler.toml", "wrangler.jsonc", "src/worker.ts"])(
   async (name) => {
     mkdirSync(join(root, "src"));
     write(name, "# theirs");
-    await expect(troika("init", root)).rejects.toThrow(`${join(root, name)} exists: name a new folder`);
+    await expect(troika("init", root)).rejects.toThrow(`${join(root, name)} already exists`);
     expect(readdirSync(root, { recursive: true }).toSorted()).toEqual(["src", name]);
     expect(read(name)).toBe("# theirs");
   },
@@ -54,5 +54,5 @@ test("a configuration in UTF-16 is refused, and not taken for that of another pr
 
 test("a folder that cannot be made is named", async () => {
   write("file", "");
-  await expect(troika("init", join(root, "file", "queue"))).rejects.toThrow(/cannot be written: .*file/);
+  await expect(troika("init", join(root, "file", "queue"))).rejects.toThrow(/file.queue.* not a directory/);
 });

@@ -36,7 +36,7 @@ test.each([
 
 test("an input that only resembles a field of a request is sent, and an item of a batch is a request", () => {
   expect(check("sp1", { tag: "a", file: "b", after_block: 1, input_id: 2 })()).toEqual([]);
-  expect(check("sp1", { inputs: { n: 1 } })()).toEqual([expect.stringContaining("inputs is sent as a part")]);
+  expect(check("sp1", { inputs: { n: 1 } })()).toEqual([expect.stringContaining("inputs is being sent as")]);
   expect(check("sp1", { circuit: "block", input: {}, After: null }, { name: "block" })()).toEqual([]);
 });
 

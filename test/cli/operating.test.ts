@@ -48,7 +48,7 @@ test("smoke --thorough measures commits, a transfer and waking", async () => {
 });
 
 test.each([
-  [40, /"cloudflare".*"balanced" fits/],
+  [40, /"cloudflare".*"balanced" would also work/],
   [300, /"cloudflare".* ms$/],
   [700, /"geo"/],
 ])("for commits of %i ms, smoke recommends %s", async (commit_ms_max, advice) => {
@@ -108,7 +108,7 @@ test("cancel and retry change one task, or those that match, and never all by ac
   expect(await output("cancel", "--circuit", "noop", "--dry-run")).toMatch(/^2 matched, none changed/);
   await output("cancel", ids[0]);
   expect(await statuses()).toEqual(["cancelled", "pending"]);
-  expect(await output("cancel", "--tag", "b")).toBe("1 matched, 1 cancelled, 0 skipped.\n");
+  expect(await output("cancel", "--tag", "b")).toBe("1 matched, 1 canceled, 0 skipped.\n");
   await output("retry", ids[0]);
   expect(await statuses()).toEqual(["pending", "cancelled"]);
 });
@@ -133,7 +133,9 @@ test("logs says so if its log is not that of the cluster at TROIKA_URL", async (
   writeFileSync(join(state, "3", "logs", "router.log"), "");
   vi.stubEnv("TROIKA_URL", cluster.url);
   onTestFinished(() => void vi.unstubAllEnvs());
-  expect((await troika("logs", "router", "--state", state)).errors).toContain("not running at TROIKA_URL");
+  expect((await troika("logs", "router", "--state", state)).errors).toContain(
+    "not of the cluster at TROIKA_URL",
+  );
 });
 
 test("long work shows its progress on a terminal, and clears the line", async () => {

@@ -26,7 +26,7 @@ test("watch outlasts an outage, and shows it once", async () => {
 
 test("if an outage outlasts the timeout, watch says how to continue", async () => {
   await expect(watched(1, failing(503, "no-leader", true))).rejects.toThrow(
-    /it is no-leader.*continue with .*watch 019b5f3a/is,
+    /it is no-leader.*keep waiting.*watch 019b5f3a/is,
   );
 });
 

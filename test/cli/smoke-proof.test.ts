@@ -44,7 +44,7 @@ const take = () =>
 
 test("without a worker for merkle, smoke says why and leaves no task", async () => {
   await expect(smoke("--timeout", "1")).rejects.toThrow(
-    /No worker proves merkle.*tokens.*--circuit.*was cancelled/,
+    /No worker proves merkle.*tokens.*--circuit.*was canceled/,
   );
   expect((await team.overview()).backlog?.tasks).toBe(0);
 });
@@ -72,12 +72,12 @@ test("a task can have a file, and an external result is not called valid", async
     smoke("--circuit", "own-block", "--file", `block=${path}`),
     take().then(({ lease_id }) => prover.workers.complete(lease_id, { ...WORKER, proof })),
   ]);
-  expect(output).toContain("its result is stored, which Troika cannot verify");
+  expect(output).toContain("stored without verification");
 });
 
 test("smoke does not cancel a task that was there before", async () => {
   const { task_id } = await team.tasks.submit("own-mul", { input: { p: 2, s: 4 } });
-  await expect(mul(4, "--timeout", "1")).rejects.toThrow("The task stays");
+  await expect(mul(4, "--timeout", "1")).rejects.toThrow("wasn't canceled");
   expect((await team.tasks.get(task_id)).status).toBe("pending");
   await team.tasks.cancel(task_id);
 });
@@ -85,5 +85,5 @@ test("smoke does not cancel a task that was there before", async () => {
 test("flags that name only a part of a task are refused", async () => {
   await expect(smoke("--input", "{}")).rejects.toThrow("--circuit is missing");
   await expect(smoke("--circuit", "own-mul")).rejects.toThrow("--input is missing");
-  await expect(mul(5, "--no-proof")).rejects.toThrow("does not go with --no-proof");
+  await expect(mul(5, "--no-proof")).rejects.toThrow("can't be used with --no-proof");
 });

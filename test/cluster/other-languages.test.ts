@@ -143,7 +143,7 @@ describe("numbers", () => {
         ? { max: 2n ** 64n - 1n, round: 10n ** 19n }
         : { max: 2 ** 64, round: 1e19 };
       expect(seen).toMatchObject([{ input: { ...numbers, small: 7 }, input_json: input }]);
-      expect(log.filter((line) => line.includes("lost digits"))).toHaveLength(exact_numbers ? 0 : 1);
+      expect(log.filter((line) => line.includes("lost precision"))).toHaveLength(exact_numbers ? 0 : 1);
     },
   );
 

@@ -308,7 +308,7 @@ describe("the return value of a Noir program", () => {
   test("is not dropped where nothing on this machine says that it is public", async () => {
     const input = { a: SECRET, return: [41, 42] };
     const args = ["noir-private", JSON.stringify(input), "--seal", key.recipient];
-    await expect(submit(...args)).rejects.toThrow("give --public return");
+    await expect(submit(...args)).rejects.toThrow("add --public return");
     expect(await signalsOf(await submitted(...args, "--public", "return"))).toEqual(["41", "42"]);
     for (const names of [undefined, []]) {
       const sealing = { recipient: key.recipient, public: names };
@@ -413,7 +413,7 @@ test("the empty fields of a Go struct without tags lose nothing, and are only wa
 test("inputs beside a field input are refused, with both meanings", async () => {
   const lines = '{"block":101,"input":{"chain":1}}\n{"block":102,"input":{"chain":1}}\n';
   const meanings =
-    /has block beside input.*write \{"input":\{"block":…,"input":…\}\}\. If it is not, leave it out/;
+    /has "block" next to "input".*write \{"input":\{"block":…,"input":…\}\}\. Otherwise, remove it/;
   await expect(submit("external", "--each", written("beside.jsonl", lines))).rejects.toThrow(meanings);
   await expect(submit("external", lines.split("\n")[0] ?? "")).rejects.toThrow(meanings);
 });

@@ -107,9 +107,9 @@ test("an external command gets exact numbers and its file, and only the submitte
   expect(globSync("*", { cwd: at("out") })).toEqual(["result.bin"]);
   expect(await troika("proof", task_id, "--out", at("other"), "--identity", at("pool.key"))).toMatchObject({
     code: 1,
-    text: expect.stringContaining("is sealed to another key"),
+    text: expect.stringContaining("encrypted to a different key"),
   });
-  expect((await troika("proof", task_id, "--out", at("other"))).text).toContain("is saved sealed");
+  expect((await troika("proof", task_id, "--out", at("other"))).text).toContain("is still encrypted");
   expect(globSync("*", { cwd: at("other") })).toEqual(["result.bin.age"]);
 });
 
@@ -316,17 +316,17 @@ test("what cannot be sealed is refused with the reason, and a mistake sends no s
 
   const input = JSON.stringify(INPUT);
   const mistakes: readonly (readonly [readonly string[], RegExp])[] = [
-    [["strict", input], /takes only sealed tasks/],
+    [["strict", input], /only sealed tasks/],
     [["echo", input, "--seal", ""], /must be a recipient/],
     [
       ["echo", input, "--seal", `${recipient.slice(0, -2)}${recipient.endsWith("qq") ? "pp" : "qq"}`],
       /must be a recipient/,
     ],
     [["preimage", input, "--seal", recipient], /only for registered circuits/],
-    [["hash", input, "--seal", recipient], /has public inputs that the command does not name/],
+    [["hash", input, "--seal", recipient], /has public inputs that the command doesn't list/],
     [
       ["hash", input, "--seal", recipient, "--public", "context,preimage"],
-      /preimage, which is no public input/,
+      /preimage, which isn't a public input/,
     ],
     [["echo", `{"input":{},"secret":"${SECRET}"}`, "--seal", recipient], /has secret beside input/],
     [["echo", '{"files":{"a":{"file_id":"a"}}}', "--seal", recipient], /file a is not sealed/],

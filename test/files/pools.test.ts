@@ -299,7 +299,7 @@ test("a witness-only circuit is proved from witness files, by threads and by com
     const { output } = await submit('{"p":2}');
     expect(JSON.parse(output)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });
     await expect(submit('{"p":3}')).rejects.toThrow("signal p has another value");
-    await expect(troika("submit", name, '{"p":2,"s":3}')).rejects.toThrow("give --file witness=");
+    await expect(troika("submit", name, '{"p":2,"s":3}')).rejects.toThrow("add --file witness=");
     const input = { p: 2, s: 3 };
     await expect(client.tasks.submit(name, { input })).rejects.toThrow("files.witness is missing");
     const { items } = await client.tasks.batch([{ circuit: name, input }]);

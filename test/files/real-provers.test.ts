@@ -188,7 +188,9 @@ test("a dead GPU rests while the other proves, and no task fails", async () => {
     return found?.problems !== undefined || failures() > 3 ? found : undefined;
   });
   written("gate");
-  expect(worker.problems).toEqual([{ reason: expect.stringContaining(`GPU ${dead} rests`) }]);
+  expect(worker.problems).toEqual([
+    { reason: expect.stringContaining(`GPU ${dead} is temporarily disabled`) },
+  ]);
   for (const task_id of tasks) expect((await ended(task_id)).status).toBe("completed");
   expect(failures()).toBe(3);
 });

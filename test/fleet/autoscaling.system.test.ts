@@ -83,7 +83,7 @@ test("a fleet that follows the gauge grows from zero, loses machines at short no
   const lost = attempts.filter((outcome) => outcome === "worker-lost" || outcome === "missing");
   expect(lost, attempts.join()).toHaveLength(PREEMPTED);
   for (const { log } of machines.slice(PREEMPTED)) {
-    expect(log).toContain("no work, so the pool ends");
+    expect(log).toContain("no work, so the pool is exiting");
     expect(log).toMatch(/draining.*held\W+0/);
   }
 

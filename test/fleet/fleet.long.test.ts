@@ -98,7 +98,7 @@ test(`three pools prove 200 tasks through cut links, restarts, kills, bucket err
   expect(spooled.length).toBeGreaterThanOrEqual(2);
   for (const [machine, task_id] of spooled) {
     await until("the spooled proof has its answer", () =>
-      RegExp(`(completed|not taken) task_id=${task_id} .*spooled=yes`).test(machine.log),
+      RegExp(`(completed|not accepted) task_id=${task_id} .*spooled=yes`).test(machine.log),
     );
   }
   for (const machine of machines) {

@@ -130,7 +130,7 @@ describe.concurrent("work that is done is kept", () => {
     machine.reset();
     const next = await fleet.submit();
     const renewed = await rotateAndFinish("--overlap", "0");
-    await machine.logs("a completion has no answer yet");
+    await machine.logs("a completion hasn't been acknowledged");
     writeFileSync(TROIKA_TOKEN_FILE, `\uFEFF${renewed}\r\n`, "utf16le");
     expect(await fleet.ended(next)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);

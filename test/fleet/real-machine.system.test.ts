@@ -39,7 +39,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     await shop.pool({ [shop.name]: script('echo b > "$0"', { gpus }) });
     const task_id = await shop.submit(shop.name);
     await until("the task names the GPU", async () =>
-      JSON.stringify(await shop.client.tasks.get(task_id)).includes(`waits for GPU ${gpus[0]}`),
+      JSON.stringify(await shop.client.tasks.get(task_id)).includes(`waiting for GPU ${gpus[0]}`),
     );
     first.touch("finish");
     expect(await shop.ended(task_id)).toMatchObject(UNHARMED);

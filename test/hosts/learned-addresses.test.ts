@@ -38,7 +38,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   const released = deferred<void>();
   const job: Produce = async ({ task_id, files, output = "", progress }) => {
     proved.push(task_id);
-    const timer = setInterval(() => progress(log.includes("uses learned") ? 0.5 : 0.1), 50);
+    const timer = setInterval(() => progress(log.includes("using learned") ? 0.5 : 0.1), 50);
     await released.promise;
     clearInterval(timer);
     await copyFile(files?.source ?? "", output);
@@ -126,7 +126,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   await operator.stop(ONE);
   withToken.length = 0;
   startPool();
-  await expect.poll(() => log, PATIENT).toMatch(/another founding, so they get no token.*set TROIKA_URL/);
+  await expect.poll(() => log, PATIENT).toMatch(/different cluster.*token.*set TROIKA_URL/);
   const tries = withToken.length;
   await expect.poll(() => withToken.length, PATIENT).toBeGreaterThan(tries + 1);
   expect(new Set(withToken)).toEqual(new Set([url]));

@@ -157,7 +157,7 @@ afterAll(async () => {
 test("with nginx's defaults, events arrive, and smoke fails at the file and names the setting", async () => {
   await expect(smoke(urls.defaults)).rejects.toMatchObject({
     code: 1,
-    stdout: expect.stringContaining("a stream brought a new event"),
+    stdout: expect.stringContaining("a new event arrived"),
     stderr: expect.stringMatching(/^troika: file: .*413.*client_max_body_size/m),
   });
 });

@@ -41,7 +41,7 @@ test("a pool keeps its proofs through a rotation, a revocation, an outage and a 
     const remedy = await incident();
     machine.log = "";
     machine.finish();
-    await machine.logs("a completion has no answer yet");
+    await machine.logs("a completion hasn't been acknowledged");
     const { log } = machine;
     await remedy();
     expect(await fleet.ended(task_id)).toMatchObject({ status: "completed", attempts_spent: 0 });

@@ -142,7 +142,7 @@ test("a right input waits while the only right calculator is down", async () => 
   const stale = await machine("outdated", installed("two", STALE), "spot");
   const { task_id, status, error } = await afterOneAttempt("spot");
   expect(status).not.toBe("failed");
-  expect(error).toMatch(/^input-unconfirmed: .*another calculator/);
+  expect(error).toMatch(/^input-unconfirmed: .*different calculator/);
   await stale.stop();
 
   await machine("spot-2", installed("three", RIGHT), "spot");
@@ -250,7 +250,7 @@ test("the wasm overrules a calculator that has no accepted proof, or confirms it
     attempt: 1,
     public_inputs: ["10", "2"],
   });
-  expect(log.join()).toContain("Build the calculator from this version");
+  expect(log.join()).toContain("Rebuild the calculator from this version");
   expect((await ended("with-wasm", { input: { p: 2, s: 13 } })).error).toMatch(
     /^invalid-input.*Assert Failed/,
   );

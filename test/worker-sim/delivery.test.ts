@@ -18,7 +18,7 @@ test("finished proofs are delivered when an outage is over", async () => {
     if (error !== undefined) throw error;
     return "accepted";
   });
-  expect([answer, logged]).toEqual(["accepted", ["a completion has no answer yet"]]);
+  expect([answer, logged]).toEqual(["accepted", ["a completion hasn't been acknowledged yet"]]);
 });
 
 test.each(["lease-superseded", "proof-invalid"] as const)("%s is final and not retried", async (code) => {

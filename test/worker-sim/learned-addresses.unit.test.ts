@@ -130,7 +130,7 @@ test.each(["down", "cut-off"] as const)(
     first.state = state;
     expect(await pool.beat()).toBe(second.url);
     first.state = "serves";
-    await pool.logged("uses its configured addresses again");
+    await pool.logged("using its configured addresses again");
     expect(await pool.beat()).toBe(first.url);
   },
 );
@@ -170,7 +170,7 @@ test("a learned address with another founding gets no token, not even on the soc
   first.state = "down";
   second.founding_id = "restored";
   expect(await pool.beat()).toBe("unreachable");
-  await pool.logged("another founding, so they get no token: if the cluster was restored, set TROIKA_URL");
+  await pool.logged("won't send them its token. If the cluster was restored, set TROIKA_URL");
   const asked = second.requests;
   pool.listen();
   await expect.poll(() => second.requests, PATIENT).toBeGreaterThan(asked + 1);
@@ -193,7 +193,9 @@ test.each(["it has failed", "much time has passed"])(
     if (why === "it has failed") {
       second.state = "down";
       expect(await pool.beat()).toBe("unreachable");
-      await pool.logged("no configured or learned address answers: if the cluster has moved, set TROIKA_URL");
+      await pool.logged(
+        "no configured or learned address responds. If the cluster has moved, set TROIKA_URL",
+      );
     } else vi.setSystemTime(Date.now() + 60_000);
     Object.assign(second, { state: "serves", founding_id: "older", trusted: [] });
     expect(await pool.beat()).toBe("unreachable");
@@ -259,7 +261,7 @@ test("a pool that cannot write the file warns, and uses what it has learned", as
   const [first, second] = await startCluster();
   writeFileSync(join(directory, "file"), "");
   const pool = await startPool(first.url, { directory: join(directory, "file", "spool") });
-  await pool.logged("set SPOOL_DIR");
+  await pool.logged("Set SPOOL_DIR");
   first.state = "down";
   expect(await pool.beat()).toBe(second.url);
 });

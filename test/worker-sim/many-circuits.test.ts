@@ -77,7 +77,7 @@ test("a circuit that is in use keeps its key, while others come and go", async (
     await prove("c-0");
     await prove(name);
   }
-  expect(pool.log.filter((line) => line.startsWith("circuit dropped")).join()).not.toContain("c-0");
+  expect(pool.log.filter((line) => line.startsWith("circuit evicted")).join()).not.toContain("c-0");
 });
 
 test("two busy circuits take long turns in the room for one key", async () => {
@@ -102,7 +102,7 @@ test("keys that fit are fetched in advance, and one that can never fit is report
   await client.tasks.submit("c-large", { input: {} });
   await eventually("the pool says why", async () => /c-large.*Raise ARTIFACTS_GB/.test(pool.log.join("\n")));
   for (const name of names(2)) await prove(name);
-  expect(pool.log.join()).not.toContain("circuit dropped");
+  expect(pool.log.join()).not.toContain("circuit evicted");
 });
 
 test("a pool serves each of 105 circuits that has a task", async () => {

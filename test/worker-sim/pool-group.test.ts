@@ -174,5 +174,5 @@ test("with IDLE_EXIT_MS, a pool outlasts a longer download and a longer proof, a
   await start({ circuits: { "age-v1": { run } } }, { CIRCUITS: "age-v1", IDLE_EXIT_MS: "1000" });
   await ended;
   expect([...coordinator.completed.keys()]).toEqual([job.task_id]);
-  expect(log.join("\n")).toContain("no work, so the pool ends");
+  expect(log.join("\n")).toContain("no work, so the pool is exiting");
 });

@@ -217,7 +217,7 @@ describe("a running pool", () => {
     const foreign: Prover = { ...prover, circuits: [{ name: "merkle", vk_hash: "00" }] };
     await logged(
       startPool({ prover: foreign }),
-      "no work will come for",
+      "rejected these circuits",
       '"circuits":"merkle"',
       "its vk_hash is wrong",
     );
@@ -237,8 +237,8 @@ describe("a running pool", () => {
 
   test("logs that its circuit is not registered if the cluster is empty, and blames no key", async () => {
     const started = startPool({ prover: { ...prover, circuits: [{ name: "age-v1", vk_hash: "00" }] } });
-    await logged(started, "no work will come", "age-v1: there is no such circuit");
-    expect(started.log.join()).not.toMatch(/other keys|vk_hash/);
+    await logged(started, "rejected these circuits", "age-v1: there is no such circuit");
+    expect(started.log.join()).not.toMatch(/different keys|vk_hash/);
   });
 
   test("stops the proof of a cancelled task, and the thread takes the next task", async () => {

@@ -152,7 +152,7 @@ test("a damaged result is reported and removed when it is old; other files are l
     utimesSync(join(directory, name), 0, 0);
   }
   await start(await scriptedServer());
-  expect([logged, readdirSync(directory)]).toEqual([["the spool has a problem"], ["notes.json"]]);
+  expect([logged, readdirSync(directory)]).toEqual([["spool error"], ["notes.json"]]);
 });
 
 test("a spool that cannot be written warns once, and the result goes on", async () => {

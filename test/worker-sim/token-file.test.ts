@@ -9,7 +9,7 @@ test("the file must have a token at the start; later the last good one stays", (
   const directory = mkdtempSync(join(tmpdir(), "troika-token-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "token");
-  expect(() => tokenFile(path)).toThrow("it cannot be read (ENOENT)");
+  expect(() => tokenFile(path)).toThrow("doesn't exist");
   writeFileSync(path, "Bearer one");
   expect(() => tokenFile(path)).toThrow("one token and nothing else");
   writeFileSync(path, "\uFEFFone\r\n");
@@ -32,7 +32,7 @@ test("a file that this user may not read is refused with the remedy", ({ onTestF
   const isRoot = process.geteuid?.() === 0;
   if (isRoot) process.seteuid?.(65_534);
   try {
-    expect(() => tokenFile(path)).toThrow("(EACCES). Give it to the user of this process with chown.");
+    expect(() => tokenFile(path)).toThrow(/can't read.*chown/);
   } finally {
     if (isRoot) process.seteuid?.(0);
   }

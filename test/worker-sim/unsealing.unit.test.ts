@@ -60,7 +60,7 @@ test("neither the progress of a prover nor its reason for a wait is passed on", 
     options?.turn?.stalled("https://example.com/secret does not answer", "server");
     return PROVED;
   });
-  expect(told).toEqual(["A file waits for its server."]);
+  expect(told).toEqual(["A download is waiting for its server."]);
 });
 
 test("a lease that an older router has rendered is not proved, and spends no attempt", async () => {
@@ -93,7 +93,7 @@ test("a result outlasts a full disk, and then exists only sealed", async () => {
   onTestFinished(() => write.mockRestore());
   await file.close();
   const { output = "", told } = await proveWith(async () => ({ ...PROVED, output: plain }));
-  expect(told).toEqual(["the time limit ends", "The result waits for room on the disk to be sealed."]);
+  expect(told).toEqual(["the time limit ends", "The pool is waiting for disk space to encrypt the result."]);
   const opened = await buffer(await decryptStream(streamOf(new Blob([readFileSync(output)])), [identity]));
   expect(opened.equals(witness)).toBe(true);
   expect(readdirSync(folder)).toEqual(["output.age"]);

@@ -46,7 +46,7 @@ export async function untilDefinite<Answer>(
     } catch (error) {
       signal.throwIfAborted();
       if (!(error instanceof ClientError) || afterRefusal(error.code, true) !== "repeat") throw error;
-      log(`${what} not acknowledged yet`, { code: error.code, error: error.message }, "warn");
+      log(`${what} hasn't been acknowledged yet`, { code: error.code, error: error.message }, "warn");
       onTrouble?.(error.message);
       const pause_ms = backoff(failures, { first_ms: 500, retry_after_ms: askedPause(error) });
       await sleep(pause_ms, undefined, { signal: AbortSignal.any([signal, cancelled]) });

@@ -56,6 +56,6 @@ test("one proof on two GPUs and two proofs on them are different workers", () =>
 
 test.each([undefined, "", "-1", "NoDevFiles"])("visible GPUs are refused if the variable is %j", (value) => {
   expect(() => groupsOf({ a: { run: ["a"], gpus: "visible" } }, { CUDA_VISIBLE_DEVICES: value })).toThrow(
-    "CUDA_VISIBLE_DEVICES names no GPUs",
+    "CUDA_VISIBLE_DEVICES lists no GPUs",
   );
 });

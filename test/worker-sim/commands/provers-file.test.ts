@@ -33,21 +33,29 @@ test("paths are those beside the file, and circuits with the same GPUs share the
 });
 
 test.each([
-  ["{", "it is not JSON"],
-  [{ circuits: { a: {} } }, "needs run, witness, or both"],
+  ["{", "isn't valid JSON"],
+  [{ circuits: { a: {} } }, 'needs "run", "witness", or both'],
   [{ circuits: { a: { witness: ["x", "{input}", "{output}"] } } }, "must read {input} and write {witness}"],
-  [{ circuits: { a: { witness: ["x", "{input}", "{witness}"], slots: 2 } } }, "has slots, but no run"],
-  [{ circuits: { a: { witness: ["x", "{input}", "{witness}"], run: ["y"] } } }, "neither run nor job uses"],
-  [{ circuits: { a: { run: [] } } }, "in it circuits.a.run"],
-  [{ circuits: { a: { run: ["x"], shell: true } } }, "in it circuits.a"],
-  [{ circuits: { a: { run: ["x"], slots: 2, gpus: [0] } } }, "has both slots and gpus"],
-  [{ circuits: { a: { run: ["x"], done: "ok" } } }, "has done, but no job"],
-  [{ circuits: { a: { run: ["x", "{witness}"], job: "prove" } } }, "if there is a job, it belongs there"],
-  [{ circuits: { a: { run: ["x"], job: "one\ntwo" } } }, "must be one line"],
   [
-    { circuits: { merkle: { run: ["x"] } } },
-    "merkle is a built-in circuit, which the threads of the pool prove",
+    { circuits: { a: { witness: ["x", "{input}", "{witness}"], slots: 2 } } },
+    '"slots", which requires "run"',
   ],
+  [
+    { circuits: { a: { witness: ["x", "{input}", "{witness}"], run: ["y"] } } },
+    'neither "run" nor "job" uses',
+  ],
+  [{ circuits: { a: { run: [] } } }, "circuits.a.run must"],
+  [{ circuits: { a: { run: "./prove x" } } }, "circuits.a.run must be an array"],
+  [{ circuits: { a: { run: ["x"], slots: "2" } } }, "circuits.a.slots must be a number"],
+  [{ circuits: { a: { run: ["x"], slots: 0 } } }, "must be at least 1"],
+  [{ circuits: { a: { run: ["x"], shell: true } } }, 'circuits.a has an unknown field "shell"'],
+  [{ circuits: { a: { run: ["x"], gpu: [0] } } }, 'Did you mean "gpus"?'],
+  [{ a: { run: ["x"] } }, "The valid fields are circuits, hosts"],
+  [{ circuits: { a: { run: ["x"], slots: 2, gpus: [0] } } }, 'both "slots" and "gpus"'],
+  [{ circuits: { a: { run: ["x"], done: "ok" } } }, '"done", which requires "job"'],
+  [{ circuits: { a: { run: ["x", "{witness}"], job: "prove" } } }, 'Move it to "job"'],
+  [{ circuits: { a: { run: ["x"], job: "one\ntwo" } } }, "must be one line"],
+  [{ circuits: { merkle: { run: ["x"] } } }, "merkle is a built-in circuit"],
   [
     { circuits: { a: { run: ["x"], gpus: [0] }, b: { run: ["x"], gpus: [0, 1] } } },
     'GPU 0 is in two different lists. Circuits that share a GPU need the same "gpus"',
@@ -58,5 +66,5 @@ test.each([
 });
 
 test("a file that is not there is refused", () => {
-  expect(() => readProversFile("/nowhere.json")).toThrow("it cannot be read (ENOENT)");
+  expect(() => readProversFile("/nowhere.json")).toThrow("doesn't exist");
 });

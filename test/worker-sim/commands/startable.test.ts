@@ -12,7 +12,7 @@ test.each([
   ["#!/bin/sh\n", 0o755, undefined],
   ["#! /bin/sh -e\n", 0o755, undefined],
   ["#!/bin/sh\n", 0o644, "EACCES"],
-  ["#!/bin/sh\r\n", 0o755, "its lines end with CRLF, and a script needs LF"],
+  ["#!/bin/sh\r\n", 0o755, "it has Windows (CRLF) line endings"],
   ["#!/nowhere/python\n", 0o755, "its interpreter /nowhere/python is missing"],
 ])(
   "the obstacle to the script %j with mode %i is found by its path and by its name",

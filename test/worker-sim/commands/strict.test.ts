@@ -86,7 +86,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
   test("completes no task by an exit in its first job", async () => {
     for (const log of ["", `echo '{"step":1}';`])
       await expect(resultOf(program(`printf half > "$out"; ${log} exit`))).rejects.toThrow(
-        "without answering",
+        "without responding",
       );
   });
 

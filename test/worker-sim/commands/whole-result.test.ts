@@ -220,7 +220,7 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
   test("that never answers may exit after each result, with a warning", async () => {
     const prover = program(`printf $id > "$out"; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
-    expect(prover.logged).toEqual([NOT_STRICT, expect.stringContaining("without an answer")]);
+    expect(prover.logged).toEqual([NOT_STRICT, expect.stringContaining("without responding")]);
   });
 
   test("that never answers may also log lines of JSON", async () => {

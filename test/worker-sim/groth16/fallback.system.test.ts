@@ -11,8 +11,8 @@ import { folder } from "./changed-keys.ts";
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 const FAULTY = ["--import", pathOf("faulty-arithmetic.js")];
 const preimage = circuits.get("preimage") ?? expect.unreachable();
-const REPLACED = "snarkjs replaces the built-in prover";
-const FAILED = "the built-in prover has failed";
+const REPLACED = "using snarkjs instead of the built-in prover";
+const FAILED = "the built-in prover failed";
 
 type Case = [
   name: string,

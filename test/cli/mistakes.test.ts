@@ -1,0 +1,57 @@
+/** Each ordinary mistake gets a message that starts with the cause, and gives a remedy that works in a terminal. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { troika } from "./in-process.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "troika-mistakes-"));
+let cluster: Cluster;
+beforeAll(async () => {
+  writeFileSync(join(directory, "token"), "hunter2");
+  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  await ready(cluster);
+});
+afterAll(() => {
+  rmSync(directory, { recursive: true });
+  return cluster.stop();
+});
+
+const run = (line: string, url = cluster.url) =>
+  troika(...line.split(" ").map((word) => word.replace("DIR", directory)), "--url", url);
+
+test.each([
+  ["submit merkel {}", 1, /^There is no circuit .*Did you mean "merkle"\? Run `.* circuits`/i],
+  ["submit merkle input.json", 2, /^input\.json .* @input\.json/],
+  ["submit merkle @missing.json", 1, /^missing\.json doesn't exist\.$/],
+  ["submit merkle {salt:hunter2}", 2, /single quotes/],
+  ["submit merkle {salt: hunter2}", 2, /single quotes/],
+  ["submit merkle --file input.json", 2, /NAME=PATH/],
+  ["submit merkle --each missing --no-wait", 1, /^missing doesn't exist\.\nNothing was submitted/],
+  ["tasks failed", 1, /--status failed/],
+  ["tasks --status done", 2, /^Invalid value 'done' for --status.*completed/],
+  ["tasks --token=hunter2", 2, /TROIKA_TOKEN/],
+  ["tasks --password=hunter2", 2, /'--password'/],
+  ["watch xyz", 1, /^"xyz" isn't a task ID/],
+  ["drain nobody", 1, /nobody.* workers`/],
+  ["circuits update age", 2, /Available commands: .*add/],
+  ["pool --token-file DIR", 2, /^--token-file .* is a directory\. Did you mean .*\/token\?$/],
+  ["pool --token-file hunter2", 2, /^--token-file .*doesn't exist/],
+  ["pool --provers-file DIR", 2, /^--provers-file .*is a directory/],
+])("troika %s", async (line, exitCode, message) => {
+  const error = await run(line).catch((thrown) => thrown);
+  expect(error.message).toMatch(message);
+  expect(error.message).not.toMatch(/hunter2|\/api\/v1|ENOENT|EISDIR/);
+  expect(error.exitCode).toBe(exitCode);
+});
+
+test("https for an HTTP cluster suggests http", async () => {
+  await expect(run("tasks", cluster.url.replace("http:", "https:"))).rejects.toThrow(
+    /doesn't use HTTPS.*http:\/\//,
+  );
+});
+
+test.each(["tasks", "workers", "circuits"])("%s list prints the list", async (command) => {
+  expect(await run(`${command} list`)).toEqual(await run(command));
+});
