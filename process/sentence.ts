@@ -1,6 +1,6 @@
 /** Any other first word could be the name of a field, file or circuit, whose case matters. */
 const ORDINARY_START =
-  /^(?:an?|all|another|the|there|this|these|that|its?|no|none|not|nothing|only|one|some|too|you|your|can't|couldn't|task|circuit|worker|replica|file|token) (?!must |has |needs |doesn't )/;
+  /^(?:an?|all|another|the|there|this|these|that|its?|no|none|not|nothing|only|one|some|too|you|your|can't|cannot|couldn't|task|circuit|worker|replica|file|token) (?!must |has |needs |doesn't )/;
 
 /** Turns a clause, such as the message of an API error, into a sentence. */
 export function sentence(clause: string): string {

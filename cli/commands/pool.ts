@@ -113,7 +113,7 @@ async function pool(
     const value = flags[option.attributeName()];
     // An empty variable means its default, which for `--circuits "$UNSET"` would be all circuits.
     if (value === "") throw new UsageProblem(`${option.long} is empty.`);
-    return value === undefined ? [] : [{ variable, flag: option.long, value: String(value) }];
+    return value === undefined ? [] : [{ variable, flag: `--${option.name()}`, value: String(value) }];
   });
   const env = { ...process.env };
   for (const { variable, value } of given) env[variable] = value;

@@ -47,7 +47,7 @@ test.each([
 });
 
 test("https for an HTTP cluster suggests http", async () => {
-  await expect(run("tasks", cluster.url.replace("http:", "https:"))).rejects.toThrow(
+  await expect(run("submit merkle {} --timeout 1", cluster.url.replace("http:", "https:"))).rejects.toThrow(
     /doesn't use HTTPS.*http:\/\//,
   );
 });
