@@ -69,7 +69,7 @@ test("the flags of submit become options, and the tag of a second run finds the 
   ])
     await expect(run("submit", "noop", "{}", ...wrong)).rejects.toMatchObject({ exitCode: 2 });
   await expect(run("submit", "noop", `@${cluster.directory}`)).rejects.toThrow(
-    "is a folder: submit its files",
+    "is a directory. To submit the files",
   );
 });
 
@@ -80,9 +80,9 @@ test("submit --name names the task, and is refused where the name would be lost"
     [["{}", "--name", ""], "--name must have 1 to"],
     [
       ["{}", "--name", "a", "--seal", "age14jfyxh07qjevf8uln3wfw4uj89s8hfc76lqwz8met584k8jk6a0q4254zz"],
-      "A sealed task has no name",
+      "sealed tasks have no names",
     ],
-    [["--name", "a", "--each", "inputs.jsonl", "--no-wait"], "--name is for one task"],
+    [["--name", "a", "--each", "inputs.jsonl", "--no-wait"], "--name can't be used with --each"],
   ] as const)
     await expect(run("submit", "noop", ...wrong)).rejects.toThrow(message);
 });
@@ -97,9 +97,9 @@ test("tasks ID shows what a program's output must be", async () => {
 
 test("a short id names one task, and an ambiguous one changes none", async () => {
   const [one, other] = [await submitted("noop", '{"data":"c"}'), await submitted("noop", '{"data":"d"}')];
-  await expect(run("cancel", one.slice(0, 4))).rejects.toThrow(/^Several tasks have an id like/);
-  await expect(run("cancel", "ffffffff")).rejects.toThrow("No task has an id like ffffffff.");
-  expect(await output("cancel", `${one.slice(0, 8)}…${one.slice(-4)}`)).toBe(`Task ${one} is cancelled.\n`);
+  await expect(run("cancel", one.slice(0, 4))).rejects.toThrow(/^Several tasks match/);
+  await expect(run("cancel", "ffffffff")).rejects.toThrow('No task ID matches "ffffffff"');
+  expect(await output("cancel", `${one.slice(0, 8)}…${one.slice(-4)}`)).toBe(`Task ${one} was canceled.\n`);
   await output("cancel", `${other.slice(0, 8)}...${other.slice(-4)}`.toUpperCase());
   expect(JSON.parse(await output("tasks", other.slice(-10), "--json"))).toMatchObject({
     task_id: other,
@@ -152,7 +152,7 @@ test("submit --out saves the proof, an option beside a bare input gets a warning
   const { task_id, lease_id, worker } = await nextLease("mul");
   const { proof, public_inputs } = recorded("mul");
   await client.workers.complete(lease_id, { ...worker, proof, public_inputs });
-  expect((await submitting).errors).toContain("max_attempts is sent as a part of the input");
+  expect((await submitting).errors).toContain("max_attempts is being sent as");
   expect(JSON.parse(readFileSync(join(out, "public.json"), "utf8"))).toEqual(public_inputs);
   const calldata = JSON.parse(`[${await output("proof", task_id.slice(-12), "--calldata")}]`);
   expect(calldata[3].map((word: string) => String(BigInt(word)))).toEqual(public_inputs);
@@ -181,7 +181,7 @@ test("an external circuit needs no file, its traceback keeps its lines, and a sm
 
 test("expect beside a bare input is refused before anything is sent", async () => {
   await expect(run("submit", "mul", '{"p":2,"s":3,"expect":{"p":2}}')).rejects.toThrow(
-    'The input has expect among its inputs, where it would have no effect. Write {"input":{…},"expect":…}.',
+    `The input has "expect" among the circuit's inputs, where it would have no effect. Write {"input":{…},"expect":…}.`,
   );
 });
 

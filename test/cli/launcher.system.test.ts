@@ -153,7 +153,7 @@ test("a port in use prints an error and exits with 1", async () => {
 test("commands report that no cluster is running", async () => {
   expect(await run("status", "--state", state)).toMatchObject({
     code: 1,
-    output: expect.stringContaining("No local cluster is running: start one with `npm start`."),
+    output: expect.stringContaining("No local cluster is running. Start one with `npm start`"),
   });
 });
 

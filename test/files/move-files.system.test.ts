@@ -121,7 +121,7 @@ test("root moves the files with the rights of the directory's owner", async ({ s
   chmodSync(join(directory, ".."), 0o755);
   execFileSync("chown", ["-R", "65534:65534", directory]);
   symlinkSync(secret, join(folder, "99.a"));
-  await expect(spawnTroika("hosts", "move-files", directory)).rejects.toThrow(/EACCES.*99\.a/);
+  await expect(spawnTroika("hosts", "move-files", directory)).rejects.toThrow(/permission.*99\.a/);
   chmodSync(secret, 0o644);
   await spawnTroika("hosts", "move-files", directory);
   expect(await inBucket()).toEqual(parts);

@@ -86,7 +86,7 @@ export async function calculateWitness({
   if (reason !== undefined)
     throw new ProverError(
       "key-mismatch",
-      `the witness from ${program} does not fit ${job.circuit}: ${reason}`,
+      `the witness from ${program} doesn't match ${job.circuit}: ${reason}`,
     );
   assertExpected(job, witness);
   return paths.witness;
@@ -96,7 +96,7 @@ export async function calculateWitness({
 function readCalculated(path: string, public_count: number): Promise<Witness> {
   return readWitness(path, public_count).catch((cause: unknown) => {
     const flaw = cause instanceof BadFile ? cause.message : "is missing";
-    const message = `The witness command ended with 0, but {witness} ${flaw}. Check its arguments, and the room on the disk.`;
+    const message = `The witness command exited with code 0, but {witness} ${flaw}. Check its arguments and the free disk space.`;
     throw new ProverError("no-proof", message, { cause, fault: "machine" });
   });
 }
@@ -108,12 +108,14 @@ function circomFailure(ended: CommandEnded): ProverError | undefined {
   if (NO_DAT_FILE.test(stderr))
     return new ProverError(
       "files-missing",
-      "The calculator cannot open its .dat file. Keep that file beside the calculator, and name the calculator by its path.",
+      "The calculator cannot open its .dat file. Keep that file next to the calculator, and run the calculator by its path.",
     );
   if (signal === DIVIDED_BY_ZERO.signal || code === DIVIDED_BY_ZERO.code || DIVIDED_BY_ZERO.line.test(stderr))
-    return invalidInput("the calculator has divided by zero");
+    return invalidInput("the calculator divided by zero");
   const [line] = BAD_INPUT.flatMap((pattern) => pattern.exec(output) ?? []);
   if (line === undefined) return undefined;
-  const hint = line.endsWith("not found") ? ". The input has a name that the circuit lacks" : "";
+  const hint = line.endsWith("not found")
+    ? ". The input contains a signal that the circuit doesn't have"
+    : "";
   return invalidInput(line + hint);
 }

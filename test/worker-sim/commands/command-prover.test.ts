@@ -114,7 +114,7 @@ describe.runIf(process.platform === "linux")(
       ["a crash", "kill -SEGV $$", "killed-SIGSEGV", "ended by SIGSEGV", {}],
       ["no output", "true", "no-proof", "stdout has no JSON object", {}],
       ["nonsense in files", 'echo "[1" > "$2"', "no-proof", "proof.json is not JSON", {}],
-      ["a huge result", 'head -c 5000000 /dev/zero > "$2"', "no-proof", "is not a file of at most", {}],
+      ["a huge result", 'head -c 5000000 /dev/zero > "$2"', "no-proof", "is larger than", {}],
       ["a huge stdout", "head -c 9000000 /dev/zero", "no-proof", "stdout has no JSON object", {}],
       [
         "a full disk",
@@ -145,7 +145,7 @@ describe.runIf(process.platform === "linux")(
       "a command line as one string: %s",
       async (line) => {
         await expect(proverOf([line]).prove(job)).rejects.toThrow(
-          'Give "run" the program and each argument as',
+          'In "run", list the program and each argument as',
         );
       },
     );
@@ -162,7 +162,7 @@ describe.runIf(process.platform === "linux")(
       const file = join(root, "prove.sh");
       writeFileSync(file, "#!/bin/sh\n", { mode: 0o644 });
       await expect(proverOf([file]).prove(job)).rejects.toThrow(
-        `EACCES. Allow it with \`chmod +x ${file}\`.`,
+        `permission denied. Make it executable with \`chmod +x ${file}\`.`,
       );
     });
 
@@ -243,5 +243,5 @@ describe("the input of a program, given by its URL", () => {
 });
 
 test("a command that needs a file that the circuit lacks is refused before the pool takes a lease", () => {
-  expect(() => proverOf(["prove", "{elf}"])).toThrow("needs {elf}, but the circuit is registered without");
+  expect(() => proverOf(["prove", "{elf}"])).toThrow("needs {elf}, but the circuit was registered without");
 });
