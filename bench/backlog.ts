@@ -116,7 +116,7 @@ async function measure(tasks: number): Promise<ReadonlyMap<string, number>> {
     });
     await step("snapshot", () => replaceFollower(group));
     ok(
-      workerd.logs.some((line) => line.includes("snapshot: taken in")),
+      workerd.logs.some((line) => line.includes("snapshot: installed")),
       "no snapshot was needed: use more tasks",
     );
     await step("hand out", () => handOut(group, tasks));

@@ -112,7 +112,7 @@ function snapshot(depth_rule: Conditions["depth_rule"]): Promise<object> {
       const body = JSON.stringify({ node_id: "coordinator-4" });
       const added = await fetch(`${group.url}/api/v1/cluster/members`, { method: "POST", body });
       if (!added.ok) throw new Error(await added.text());
-      while (logged("coordinator-4 snapshot: taken in") === 0 && Date.now() - began < 180_000)
+      while (logged("coordinator-4 snapshot: installed") === 0 && Date.now() - began < 180_000)
         await pause(100);
       const snapshot_ms = Date.now() - began;
       const { deepest, depth_errors } = await observed();
@@ -120,7 +120,7 @@ function snapshot(depth_rule: Conditions["depth_rule"]): Promise<object> {
       const metrics = await (await fetch(`${group.url}/replicas/coordinator-4/metrics`)).text();
       const megabytes = Math.round(Number(/^storage_database_bytes\S* (\d+)/m.exec(metrics)?.[1]) / 1e6);
       const ok =
-        logged("coordinator-4 snapshot: taken in") > 0 && megabytes >= 30 && depth_errors + elections === 0;
+        logged("coordinator-4 snapshot: installed") > 0 && megabytes >= 30 && depth_errors + elections === 0;
       return { megabytes, snapshot_ms, deepest, depth_errors, elections, ok };
     },
   );

@@ -128,7 +128,7 @@ describe("configuration", () => {
     [{ HEARTBEAT_MS: "300" }, 'HEARTBEAT_MS is "300", but it must be less than LEADER_STICKINESS_MS (300).'],
     [
       { ELECTION_MS: "600-300" },
-      'ELECTION_MS is "600-300", but it must be two whole numbers of milliseconds, the smaller first, like 300-450.',
+      'ELECTION_MS is "600-300", but it must be a range in milliseconds with the smaller number first, like 300-450.',
     ],
     [
       { LEADER_STICKINESS_MS: "500" },
@@ -136,7 +136,7 @@ describe("configuration", () => {
     ],
     [
       { LOCATION_HINTS: "weur" },
-      'LOCATION_HINTS is "weur", but it must be empty or name 3 hints, one for each replica (REPLICAS is 3).',
+      'LOCATION_HINTS is "weur", but it must be empty, or a list of 3 hints, one for each replica (REPLICAS is 3).',
     ],
     [
       { MAX_LOG_ENTRIES: "500" },

@@ -31,7 +31,7 @@ describe("what is wrong with a request", () => {
   });
 
   it.each([
-    [submissionOptions, { priority: 1.5 }, "priority must be a whole number"],
+    [submissionOptions, { priority: 1.5 }, "priority must be an integer"],
     [submissionOptions, { priority: 101 }, "priority must be at most 100"],
     [submissionOptions, { tags: ["a", 1] }, "tags[1] must be a string"],
     [submissionOptions, { tags: [""] }, "tags[0] must have at least 1 characters"],
@@ -43,10 +43,10 @@ describe("what is wrong with a request", () => {
     ],
     [pull, { boot_id: "b", wait: 26 }, "wait must be a number of seconds from 0 to 25"],
     [heartbeat, { boot_id: "b", leases: [{}] }, "leases[0].lease_id is missing: it must be a string"],
-    [completion, { worker_id: "w", public_inputs: [] }, "proof is missing: it must be given"],
+    [completion, { worker_id: "w", public_inputs: [] }, "proof is missing"],
     [taskParameters, { consistency: "eventual" }, "consistency must be linearizable or stale"],
     [taskParameters, { wait: "-1" }, "wait must be a number of seconds from 0 to 25"],
-    [taskListParameters, { limit: "501" }, "limit must be a whole number from 1 to 500"],
+    [taskListParameters, { limit: "501" }, "limit must be an integer from 1 to 500"],
     [
       taskListParameters,
       { status: "done" },
@@ -54,22 +54,22 @@ describe("what is wrong with a request", () => {
     ],
     [eventSubmission, [], "the body must be an object"],
     [eventSubmission, {}, "event is missing: it must be an object"],
-    [eventSubmission, { event: {} }, "event must have exactly one of the fields Critical and Ephemeral"],
+    [eventSubmission, { event: {} }, "event must have exactly one field, either Critical or Ephemeral"],
     [
       eventSubmission,
       { event: { Critical: { A: {} }, Ephemeral: { A: {} } } },
-      "event must have exactly one of the fields Critical and Ephemeral",
+      "event must have exactly one field, either Critical or Ephemeral",
     ],
     [
       eventSubmission,
       { event: { Critical: { A: {}, B: {} } } },
-      "event.Critical must have exactly one field, the kind of the event",
+      "event.Critical must have exactly one field, named after the kind of event",
     ],
     [eventSubmission, { event: { Critical: { Score: 5 } } }, "event.Critical.Score must be an object"],
     [
       eventSubmission,
       { event: { Critical: { "a-b": {} } } },
-      "event.Critical must have a kind of 1 to 64 letters, digits or underscores that does not begin with a digit",
+      "event.Critical must have a kind of 1 to 64 letters, digits or underscores, not starting with a digit",
     ],
     [
       eventSubmission,

@@ -389,7 +389,7 @@ test("the cluster knows its last backup, and a report changes nothing else", asy
     (await fetch(`${url}/metrics`, { headers: { authorization: "Bearer root" } })).text();
   const allow = refuseReports();
   expect((await cli("backup", folder)).errors).toContain("reporting it to the cluster failed");
-  expect((await cli("cluster", "--check")).output).toContain("warning: the cluster knows of no backup");
+  expect((await cli("cluster", "--check")).output).toContain("warning: no backup has been recorded");
   allow();
   await cli("backup", folder);
   expect((await cli("cluster", "--check")).output).not.toContain("backup");

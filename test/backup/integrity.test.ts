@@ -183,7 +183,7 @@ test("files that the cluster has lost or cannot read are named, and keep no othe
   for (const { file_id } of [lost, unreadable]) expect(errors).toContain(`is missing file ${file_id}`);
   expect(intactFilesIn(folder)).toEqual([good.file_id]);
   expect((await client.cluster.get()).warnings).toContainEqual(
-    expect.stringContaining("backup lacks 2 files"),
+    expect.stringContaining("backup is missing 2 files"),
   );
   expect((await troika("backup", "--verify", folder)).output).toContain(`${lost.file_id} was already lost`);
   expect((await (await newCluster()).cli("import", folder)).errors).toContain(
@@ -203,7 +203,7 @@ test("--files-only repairs lost and damaged files, changes no record, and brings
     (await exportOf(client)).filter((line) => !line.includes(deleted.file_id)).slice(1, -1);
   const before = await records();
   await expect(cli("import", folder)).rejects.toThrow("group-not-empty");
-  await expect(cli("import", folder)).rejects.toThrow(/into a cluster .*start a new one/);
+  await expect(cli("import", folder)).rejects.toThrow(/cluster.*import into a new cluster/);
 
   const copy = copyOf(folder);
   flipBit(firstPartIn(copy, lost));

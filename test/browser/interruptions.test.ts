@@ -6,7 +6,7 @@ import { browserMissing } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage } from "./stage.ts";
 
-const WHY = /end of the queue, because 10 pools were stopped while they proved it/;
+const WHY = /back of the queue, because pool shutdowns interrupted it 10 times/;
 
 test.skipIf(browserMissing() !== undefined)("a task says why it went to the end of the queue", async () => {
   // The provers of this test send no heartbeats.

@@ -14,7 +14,7 @@ test.skipIf(browserMissing() !== undefined)(
     await page.goto("/dashboard#/");
     await page.getByRole("heading", { name: "Try it" }).waitFor();
     expect(await page.locator(".problems").allInnerTexts()).toEqual([
-      expect.stringMatching(/Needs attention.*one voter: no failure is tolerated/is),
+      expect.stringMatching(/Needs attention.*only one voter/is),
     ]);
   },
 );

@@ -234,7 +234,7 @@ describe("npm run troika -- token", () => {
     const other = troika("token", "x", "prover", "--file", join(scratch, "other.json"));
     expect([other.status, other.stderr]).toEqual([
       1,
-      expect.stringContaining("TROIKA_TOKENS is not readable"),
+      expect.stringContaining("TROIKA_TOKENS is invalid"),
     ]);
   });
 });

@@ -212,7 +212,7 @@ test.each([
   ['[{"n":101}]\n[{"n":102}]', /wrong\.jsonl:2 has extra text/],
   ['{\n"n":101\n}', /^wrong\.jsonl has an input that spans several lines[^\n]*$/],
   ["n\tm\n1\t2", /looks like CSV.*--ifs tab/],
-  [Buffer.from('{"n":"größer"}', "latin1"), /neither UTF-8 nor UTF-16/],
+  [Buffer.from('{"n":"größer"}', "latin1"), /UTF-8 or UTF-16/],
   ["\n", /has no inputs/],
 ])("nothing of %j is submitted", async (content, message) => {
   const { code, text } = await submit(

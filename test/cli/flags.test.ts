@@ -143,7 +143,7 @@ test("an external circuit is announced with its files, and a dry run knows wheth
 });
 
 test("a built-in circuit cannot be removed, and the command says why", async () => {
-  await expect(run("circuits", "remove", "merkle")).rejects.toThrow(/merkle is built in.*pause it/);
+  await expect(run("circuits", "remove", "merkle")).rejects.toThrow(/merkle is a built-in circuit.*pause it/);
 });
 
 test("submit --out saves the proof, an option beside a bare input gets a warning, and proof prints calldata", async () => {

@@ -16,16 +16,16 @@ describe.concurrent("bootstrap", () => {
     });
     expect(first).toMatchObject({
       status: "unhealthy",
-      reason: "the founding waits for coordinator-3",
+      reason: "waiting for coordinator-3",
       raft: { state: "Follower", is_leader: false, term: 0, leader_address: "" },
     });
     const second = await cluster.json("/replicas/coordinator-2/health");
-    expect(second.body.reason).toBe("waiting for coordinator-1 to found the group");
+    expect(second.body.reason).toBe("waiting for coordinator-1 to bootstrap the cluster");
     const { status, body } = await cluster.json("/readyz");
     expect([status, body.ready]).toEqual([503, false]);
     const refused = await cluster.post("/events", event("TooEarly", {}));
     expect([refused.status, refused.body.code], refused.text).toEqual([503, "not-founded"]);
-    expect(refused.body.detail).toMatch(/found the group|founding waits/);
+    expect(refused.body.detail).toMatch(/waiting for .* bootstrap/);
     expect(foundings(cluster)).toEqual([]);
 
     await cluster.fault("coordinator-3", "start");

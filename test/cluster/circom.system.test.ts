@@ -185,8 +185,8 @@ describe("an input means what it means to circom", () => {
 
 describe("an error names the signal and no private value", () => {
   test.each([
-    ['{"p":"ff00112233","s":1}', "input.p is not a whole number"],
-    ['{"p":1,"s":1234567890011223344}', "input.s must have only whole numbers"],
+    ['{"p":"ff00112233","s":1}', "input.p is not an integer"],
+    ['{"p":1,"s":1234567890011223344}', "input.s contains a number that is fractional"],
     ['{"p":1,"s":x00112233}', "not valid JSON"],
   ])("%s is refused", async (input, message) => {
     const response = await fetch(`${cluster.url}/api/v1/tasks/mul`, {
@@ -200,7 +200,7 @@ describe("an error names the signal and no private value", () => {
 
   const secret = "987654321987";
   test.each([
-    [caseInput("mul-secret-hex.json"), {}, /input\.s is not a whole number/],
+    [caseInput("mul-secret-hex.json"), {}, /input\.s is not an integer/],
     [{ p: 1, s: 13 }, {}, /constraint failed in template T, line 2/],
     [{ p: 1, s: [secret, 1] }, {}, /s needs 1 value, but has 2/],
     [{ p: 1, t: secret }, {}, /has no input "t"/],

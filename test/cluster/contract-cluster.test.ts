@@ -269,7 +269,7 @@ describe("POST /api/v1/cluster/members and POST …/{id}/promote", () => {
       await promote("coordinator-4");
       const even = await overview();
       expect(even).toMatchObject({ voters: 4, quorum: 3, failure_tolerance: 1 });
-      expect(even.warnings).toEqual([expect.stringContaining("4 voters: an even number")]);
+      expect(even.warnings).toEqual([expect.stringContaining("4 voters tolerate no more failures than 3")]);
       const [fourth] = even.members.filter(({ node_id }) => node_id === "coordinator-4");
       expect(fourth).toMatchObject({ role: "follower", region: "apac", reachable: true });
       await add("coordinator-5");
@@ -508,7 +508,7 @@ describe("replacing a lost replica", () => {
       return body.status === "healthy";
     });
     // No replica has the first log entries any more, so the new one received a snapshot and the entries after it.
-    const taken = cluster.logs.filter((line) => line.includes(lost) && line.includes("snapshot: taken in"));
+    const taken = cluster.logs.filter((line) => line.includes(lost) && line.includes("snapshot: installed"));
     expect(taken).not.toEqual([]);
     const { body: own } = await cluster.json(`/replicas/${lost}/status`);
     expect(own.first_log_index).toBeGreaterThan(1);

@@ -138,9 +138,9 @@ describe("POST /api/v1/cluster/import", () => {
     expect([waits.status, waits.body.code]).toEqual([503, "import-in-progress"]);
     const partial = await target.json("/api/v1/cluster/export");
     expect([partial.status, partial.body.code]).toEqual([503, "import-in-progress"]);
-    expect(partial.body.detail).toMatch(/import the same file again to continue it$/);
+    expect(partial.body.detail).toMatch(/import the same file again to resume it$/);
     expect((await target.json("/api/v1/cluster")).body.warnings).toContainEqual(
-      expect.stringContaining("is not finished"),
+      expect.stringContaining("is incomplete"),
     );
     await target.fault(await leaderOf(target), "reset");
     await ready(target);
@@ -178,7 +178,7 @@ describe("POST /api/v1/cluster/import", () => {
     const wrong: readonly (readonly [body: string, detail: string, query?: string])[] = [
       ["", "the body is empty"],
       ["no json", "line 1: the line is not valid JSON"],
-      [second, "the body does not begin with the first line of an export"],
+      [second, "the body does not start with an export's header line"],
       ['{"type":"event","record":{}}', "line 2: record.v must be 1", part],
       [header.replace('"v":1', '"v":2'), "line 1: v must be 1"],
       ['{"type":"quota","record":{}}', 'line 2: type is "quota", which this version does not support', part],

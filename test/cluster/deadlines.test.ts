@@ -51,6 +51,6 @@ test.concurrent("after failures of ten tasks in a row: the worker is paused and 
   await Promise.all(Array.from({ length: 12 }, () => submitTask(cluster)));
   for (const { lease_id } of await prover.take(10)) await prover.fail(lease_id);
   const { paused } = (await prover.view()).body as { paused?: { until: string; reason: string } };
-  expect(paused?.reason).toMatch(/the last 10 tasks of this worker failed/);
+  expect(paused?.reason).toMatch(/this worker's last 10 tasks failed/);
   expect((await prover.pull()).body.leases).toMatchObject([{ attempt: 1 }]);
 });

@@ -70,8 +70,8 @@ describe("appending", () => {
 
   test.each<[string, unknown, RegExp]>([
     ["no event", {}, /event/],
-    ["neither Critical nor Ephemeral", { event: {} }, /event must have exactly one of/],
-    ["both", { event: { Critical: { A: {} }, Ephemeral: { A: {} } } }, /event must have exactly one of/],
+    ["neither Critical nor Ephemeral", { event: {} }, /event must have exactly one field/],
+    ["both", { event: { Critical: { A: {} }, Ephemeral: { A: {} } } }, /event must have exactly one field/],
     ["no kind", { event: { Critical: {} } }, /event\.Critical must have exactly one field/],
     ["two kinds", { event: { Critical: { A: {}, B: {} } } }, /event\.Critical must have exactly one field/],
     [

@@ -67,7 +67,7 @@ test("a tree completes without its submitter, through leader failures, a snapsho
   await until(client, "completed", 0.4 * TREE);
   await first.fault(late, "start");
   await eventually("it gets a snapshot", async () =>
-    first.logs.some((line) => line.includes("snapshot: taken in")),
+    first.logs.some((line) => line.includes("snapshot: installed")),
   );
   await stopPool();
   const leader = await leaderOf(first);

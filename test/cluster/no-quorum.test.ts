@@ -111,7 +111,7 @@ describe("with two of three replicas stopped", () => {
     expect(refused[0]?.body).toMatchObject({
       success: false,
       log_index: null,
-      message: expect.stringContaining("nothing was accepted"),
+      message: expect.stringContaining("nothing was changed"),
     });
     for (const read of refused.slice(5)) expect(read.body.detail).toContain("?consistency=stale");
 

@@ -65,7 +65,7 @@ function risc0(version: string): Program {
       [{ seal: flipped(seal, 0) }, "unknown selector 0x"],
       [{ seal: flipped(seal, -1) }, "pi_c is not on the curve"],
       [{ seal: `0xffffffff${seal.slice(10)}` }, "RISC0_DEV_MODE"],
-      [{ seal: `${seal}00` }, "has 260 bytes, and this one has 261"],
+      [{ seal: `${seal}00` }, "must be 260 bytes, but this one is 261"],
       [{ journal: flipped(journal, 0) }, NO_PAIRING],
     ],
   };
@@ -139,7 +139,7 @@ test("a large input is given by its URL and hash, and is the same input at anoth
     const { status, body } = await submit(wrong);
     expect([status, body.detail]).toEqual([
       400,
-      expect.stringContaining("input names a file, so it must have"),
+      expect.stringContaining("input refers to a file, so it must have"),
     ]);
   }
 });

@@ -201,7 +201,7 @@ test("a proof of another result than the client expects is refused", async () =>
     expect: { product: "49" },
     max_attempts: 1,
   });
-  await expect(prove(cluster)).rejects.toThrow("public input 0 (product) is not the task's");
+  await expect(prove(cluster)).rejects.toThrow("public input 0 (product) does not match the task");
   const { body } = await cluster.json(`/api/v1/tasks/${submitted.body.task_id}`);
   expect(body.status).toBe("failed");
 });
@@ -221,7 +221,7 @@ test("a circuit survives checkpoints and the end of all processes by SIGKILL, an
     const { body } = await cluster.json(`/replicas/${lost}${PATH}?consistency=stale`);
     return body.description === later.description;
   });
-  const taken = cluster.logs.filter((line) => line.includes(lost) && line.includes("snapshot: taken in"));
+  const taken = cluster.logs.filter((line) => line.includes(lost) && line.includes("snapshot: installed"));
   expect(taken).toHaveLength(1);
   expect((await submit({ input: { root: 2, secret: 3 } })).status).toBe(202);
   const lease = await prove(cluster);

@@ -74,7 +74,7 @@ describe.concurrent("a replica that has lost its storage", () => {
     expect(await eventKinds(cluster)).toEqual(["Before", "After"]);
     expect(foundings(cluster)).toHaveLength(1);
     await eventually("another replica says so", async () =>
-      cluster.logs.some((line) => /coordinator-1 answers as incarnation/.test(line)),
+      cluster.logs.some((line) => /coordinator-1 reports incarnation/.test(line)),
     );
   });
 

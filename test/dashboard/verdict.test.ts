@@ -223,7 +223,7 @@ test("a single replica is healthy, although it may not fail", () => {
 });
 
 test("under the address of one replica, the verdict is about that replica", () => {
-  const own = replica(3, { detail: "isolated by a fault" });
+  const own = replica(3, { detail: "isolated from its peers" });
   const view = { replicas: [own], failures_tolerated_now: -1 };
   expect(verdict(view)).toEqual({
     mood: "good",
@@ -233,7 +233,7 @@ test("under the address of one replica, the verdict is about that replica", () =
   expect(verdict({ ...view, ...noLeader })).toEqual({
     mood: "bad",
     headline: "coordinator-3 cannot find a leader",
-    detail: "isolated by a fault",
+    detail: "isolated from its peers",
   });
   const stopped = absent(3, "replica-stopped", "stopped by an operator");
   const unknown = { ...noLeader, voters: undefined, quorum: undefined } as unknown as Partial<Overview>;

@@ -9,7 +9,7 @@ import { createClient } from "../../src/client/index.ts";
 import { startCluster } from "../cluster/harness.ts";
 import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
-const FULL = { code: "file-limit", message: expect.stringMatching(/disk .* too full.*make room/) };
+const FULL = { code: "file-limit", message: expect.stringMatching(/disk .* too full.*free up disk space/) };
 
 test("uploads leave room for results and the log, and the cluster says when they stop", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-room-"));

@@ -22,7 +22,7 @@ import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
 const bytes = bytesOf("growth", 1_000);
 const RESTORED_PART = `/api/v1/cluster/import/files/${crypto.randomUUID()}/0.a?export_id=${crypto.randomUUID()}&sha256=${sha256Of(bytes)}`;
 const WITH_STEPS = { code: "no-file-store", message: expect.stringMatching(/S3_URL.*hosts move-files/) };
-const NOT_ALONE = { code: "no-file-store", message: expect.stringMatching(/no other member.*S3_URL/) };
+const NOT_ALONE = { code: "no-file-store", message: expect.stringMatching(/several hosts.*S3_URL/) };
 
 /** A cluster of one host, and a second host that runs but is no member. */
 async function twoHosts() {
@@ -196,7 +196,7 @@ test("after an addition, the leader refuses a circuit with result files that a r
   await other.client.circuits.list();
   await expect(
     createClient({ url: other.url, retry_for_ms: 0 }).circuits.put("stark", { system: "external" }),
-  ).rejects.toThrow("one of its hosts has no S3_URL");
+  ).rejects.toThrow("one host has no S3_URL");
 });
 
 test("a host is not alone while an addition or a removal is uncommitted", () => {

@@ -27,7 +27,7 @@ test("a wrong key or bucket is a failure of the store, and no missing object", a
   expect(await failure("get", { S3_SECRET_ACCESS_KEY: "wrong" })).toContain("403 SignatureDoesNotMatch");
   expect(await failure("get", { S3_URL: `${s3.variables.S3_URL}-typo` })).toContain("404 NoSuchBucket");
   expect(await failure("list", { S3_URL: new URL(s3.variables.S3_URL).origin })).toContain(
-    "not the address of a bucket",
+    "does not point to a bucket",
   );
 });
 
@@ -77,7 +77,7 @@ test("the leader warns if a deletion has only hidden the bytes", async () => {
     const listed = async () => (await s3.fetch("?list-type=2&prefix=files/")).text();
     await eventually("it is not listed", async () => !(await listed()).includes(file_id));
   };
-  const warnings = () => cluster.logs.filter((line) => line.includes("the bucket keeps versions"));
+  const warnings = () => cluster.logs.filter((line) => line.includes("the bucket has versioning enabled"));
   await storeAndDelete("without versions");
   expect(warnings()).toEqual([]);
   const body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";

@@ -94,7 +94,7 @@ test.concurrent("the first of two hosts asks the second before it founds a clust
   operator.lose(ONE);
   await operator.start(ONE);
   const health = () => operator.text(ONE, `/replicas/${ONE}/health`);
-  await expect.poll(health, PATIENT).toContain(`the founding waits for ${TWO}`);
+  await expect.poll(health, PATIENT).toContain(`waiting for ${TWO}`);
   await operator.start(TWO);
   await expect.poll(health, PATIENT).toContain("storage lost");
 });
@@ -144,11 +144,11 @@ test.concurrent("a host without a majority neither stops a second cluster nor pa
   useOldDirectory(ONE);
   await operator.start(ONE);
   await operator.submit(ONE);
-  await expect(operator.submit(TWO, 0)).rejects.toThrow(/no leader confirmed|nothing was accepted/);
+  await expect(operator.submit(TWO, 0)).rejects.toThrow(/no leader confirmed|nothing was changed/);
   // The second cluster itself must refuse, because routers of earlier releases don't check their membership.
   const status = () => operator.text(TWO, `/replicas/${ONE}/status`);
-  await expect.poll(status, PATIENT).toContain("coordinator-1 belongs to another founding");
-  await expect.poll(() => operator.log, PATIENT).toMatch(/messages of coordinator-2\S+ are dropped/);
+  await expect.poll(status, PATIENT).toContain("coordinator-1 belongs to a separate cluster");
+  await expect.poll(() => operator.log, PATIENT).toMatch(/dropping messages from coordinator-2/);
   expect(await readiness()).toContain('"ready":true');
 });
 
@@ -227,7 +227,7 @@ test.concurrent("a follower with a restored disk is named with its remedy, in it
   await operator.stop(THREE);
   restore(THREE);
   await operator.start(THREE);
-  const advice = /coordinator-3 has lost log entries that it had confirmed.*cluster remove coordinator-3/;
+  const advice = /coordinator-3 has lost log entries that it had acknowledged.*cluster remove coordinator-3/;
   await expect.poll(() => operator.log, PATIENT).toMatch(advice);
   await expect.poll(() => operator.cluster([ONE]), PATIENT).toMatch(advice);
   await expect(operator.cluster(ALL, "--check")).rejects.toThrow("The cluster is");

@@ -49,7 +49,7 @@ test.concurrent("a host joins only with the cluster's store, under any address o
   await restartWith(operator, ONE, bucket.variables);
   for (const [variables, reason] of [
     [NO_STORE, /coordinator-2 has no bucket.*S3_URL/],
-    [other.variables, /coordinator-2 has another bucket.*S3_URL/],
+    [other.variables, /coordinator-2 uses a different bucket.*S3_URL/],
     [{ ...bucket.variables, S3_ACCESS_KEY_ID: "wrong" }, /coordinator-2 cannot use its bucket.*403.*S3_URL/],
     [{ ...bucket.variables, S3_ACCESS_KEY_ID: "reader" }, /coordinator-2 cannot use its bucket.*PUT/],
   ] as const) {
@@ -62,7 +62,7 @@ test.concurrent("a host joins only with the cluster's store, under any address o
   await restartWith(operator, TWO, alias);
   await add();
   await restartWith(operator, TWO, other.variables);
-  await expect(operator.cluster([ONE], "promote", TWO)).rejects.toThrow("coordinator-2 has another bucket");
+  await expect(operator.cluster([ONE], "promote", TWO)).rejects.toThrow("coordinator-2 uses a different bucket");
 
   await restartWith(operator, TWO, alias);
   await operator.start(THREE);
@@ -89,7 +89,7 @@ test.concurrent("the check fails at every address while the members' stores diff
   await expectFailure(/has (no bucket|a bucket, but).*S3_URL/);
   await restartWith(operator, TWO, bucket.variables);
   await restartWith(operator, THREE, other.variables);
-  await expectFailure(/has another bucket.*S3_URL/);
+  await expectFailure(/uses a different bucket.*S3_URL/);
   // A pool would not find its task's files at such a host.
   const told = async () =>
     (await operator.client(ONE).cluster.get()).members.map((one) => one.client_urls?.length);
@@ -176,8 +176,8 @@ test.concurrent("a promotion fails for a member that is gone, or has lost its st
   await operator.stop(THREE);
   operator.lose(THREE, "storage");
   await operator.submit(ONE);
-  await expect(cluster.add({ node_id: THREE })).rejects.toThrow("does not answer");
-  expect(await refusal()).toMatch(/coordinator-3 does not answer.*no replacement was added/);
+  await expect(cluster.add({ node_id: THREE })).rejects.toThrow("is not responding");
+  expect(await refusal()).toMatch(/coordinator-3 is not responding.*no replacement was added/);
 
   await operator.start(THREE);
   expect(await refusal()).toMatch(/coordinator-3 has lost its storage.*cluster add coordinator-3/);

@@ -119,7 +119,7 @@ describe("a vote request", () => {
     const { text: answer } = await ask("/peer", voteRequest(...from), asTwo(), certificatesOf(TWO));
     expect(JSON.parse(answer)).toMatchObject({
       type: "mismatch",
-      detail: "the host of coordinator-2 may not send messages of another replica",
+      detail: "the host of coordinator-2 may not send messages on behalf of another replica",
     });
   });
 

@@ -55,7 +55,7 @@ test.concurrent("differing settings and due restarts are named, and the check pa
   await restart(operator, THREE);
   await expect.poll(checked, PATIENT).toMatch(/^healthy(?!.*(differs|restart))/s);
   writeFileSync(operator.path(ONE, "variables.json"), '{"RETENTION_MS": "1",}');
-  await expect.poll(checked, PATIENT).toContain("the variables.json of coordinator-1 is wrong");
+  await expect.poll(checked, PATIENT).toContain("the variables.json of coordinator-1 is invalid");
 });
 
 test.concurrent("a host deletes nothing by age while its file names a longer retention", async (context) => {

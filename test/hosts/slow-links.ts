@@ -154,7 +154,7 @@ async function snapshot(cluster: Cluster, line: Line): Promise<void> {
   await cluster.start(follower);
   const hasAll = async () => (await cluster.at(follower).status(follower)).applied_index >= commit_index;
   console.log(`  3 MB arrived in ${await timed(() => until("the snapshot", hasAll))} ms`);
-  assert.match(cluster.hosts.logs.join("\n"), /snapshot: taken in/);
+  assert.match(cluster.hosts.logs.join("\n"), /snapshot: installed/);
 }
 
 async function tooDistant(cluster: Cluster, line: Line): Promise<void> {

@@ -14,7 +14,7 @@ test("smoke names the host that has a store of its own, or cannot reach one", as
   const [a, b, c] = Array.from(cluster.hosts.values(), ({ url }) => url);
   const smoke = (urls: string, ...more: string[]) => troika("smoke", urls, "--no-proof", ...more);
   for (const urls of [`${a},${c}`, `${a},${b},${c}`])
-    await expect(smoke(urls)).rejects.toThrow("coordinator-2 has another bucket");
+    await expect(smoke(urls)).rejects.toThrow("coordinator-2 uses a different bucket");
   own.close();
   // A host keeps its comparison of the stores for some seconds.
   await expect

@@ -36,7 +36,7 @@ async function expectNamed(cause: string): Promise<void> {
 test("a host that is down is not blamed for its key or its certificate", async () => {
   await three.kill();
   await eventually("another host leads", () => group.client.cluster.transferLeadership(ENTRY));
-  await expect(add()).rejects.toThrow(/does not answer the leader/);
+  await expect(add()).rejects.toThrow(/is not responding to the leader/);
   expect(await shown()).not.toMatch(/cluster\.key|authority/);
 });
 
@@ -76,5 +76,5 @@ test("a certificate of another authority is named, with the remedy", async () =>
   copyFileSync(join(authority, "ca.pem"), join(tls, "ca.pem"));
   logs.length = 0;
   await three.start();
-  await expectNamed("another authority");
+  await expectNamed("was not issued by the CA");
 });

@@ -383,7 +383,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       }
       const health = () =>
         probe(`${read(fourth.paths.admin, "url")}/replicas/${ONE}/health`).then(({ body }) => body, String);
-      await expect.poll(health, { timeout: 60_000 }).toMatch(/founds none|founding_id/);
+      await expect.poll(health, { timeout: 60_000 }).toMatch(/won't bootstrap|founding_id/);
       expect(await health()).not.toContain("founding_id");
     });
   });

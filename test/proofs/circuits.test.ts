@@ -147,11 +147,11 @@ describe("a number", () => {
     const given = (value: unknown) => changed(sampleOf(name), field, value);
     for (const wrong of wrongNumbers(bound)) {
       const found = complaints(name, given(wrong));
-      expect(found.join(), JSON.stringify(wrong)).toContain("must be a decimal number below");
+      expect(found.join(), JSON.stringify(wrong)).toContain("must be a decimal string");
       for (const detail of found) expect(detail.length).toBeLessThan(250);
     }
     const largest = complaints(name, given((bound - 1n).toString()));
-    expect(largest.filter((detail) => detail.includes("must be a decimal number"))).toEqual([]);
+    expect(largest.filter((detail) => detail.includes("must be a decimal string"))).toEqual([]);
   });
 });
 
@@ -161,9 +161,9 @@ describe("range", () => {
   test("takes both ends and refuses what lies beside them, without showing the number", () => {
     for (const value of ["10", "11", "12"]) expect(complaints("range", range(value, "10", "12"))).toEqual([]);
     for (const value of ["9", "13", "0"]) {
-      expect(complaints("range", range(value, "10", "12"))).toEqual(["value must lie between lo and hi"]);
+      expect(complaints("range", range(value, "10", "12"))).toEqual(["value must be between lo and hi"]);
     }
-    expect(complaints("range", range("11", "12", "10"))).toEqual(["value must lie between lo and hi"]);
+    expect(complaints("range", range("11", "12", "10"))).toEqual(["value must be between lo and hi"]);
   });
 
   test("commits to the number exactly as preimage does, so that one opens the other", () => {
@@ -176,7 +176,7 @@ describe("range", () => {
 test("preimage takes two numbers, neither fewer nor more", () => {
   for (const preimage of [[], ["1"], ["1", "2", "3"], "12", { 0: "1", 1: "2", length: 2 }]) {
     expect(complaints("preimage", { preimage })).toEqual([
-      "preimage must be a list of two decimal numbers in strings",
+      "preimage must be a list of two decimal strings",
     ]);
   }
 });
@@ -203,7 +203,7 @@ describe("credential", () => {
     const other = issued({ key: 4712n, secret: 1n, attribute: 1n, value: 21n }).issuer;
     const wrong = changed(sample, place, place === "issuer" ? other : value);
     expect(contradictionIn("credential", wrong)).toBe(
-      "signature is not the issuer's over this secret, attribute and value",
+      "signature is not the issuer's signature of this secret, attribute and value",
     );
   });
 
@@ -215,7 +215,7 @@ describe("credential", () => {
       ["0", (FIELD_ORDER - 1n).toString()],
     ]) {
       expect(contradictionIn("credential", changed(sample, "issuer", issuer))).toBe(
-        "issuer is not a public key: no point of Baby Jubjub's subgroup",
+        "issuer is not a valid public key, because it isn't a point in Baby Jubjub's subgroup",
       );
     }
   });
@@ -223,7 +223,7 @@ describe("credential", () => {
   test("of a value below the threshold is refused, and at it is taken", () => {
     const { threshold: _, ...rest } = sample;
     expect(complaints("credential", { ...rest, threshold: "22" })).toEqual([
-      "value must not be below threshold",
+      "value must be at least threshold",
     ]);
     expect(contradictionIn("credential", { ...rest, threshold: "21" })).toBeUndefined();
   });
@@ -247,7 +247,7 @@ describe("semaphore", () => {
     ["merkle_proof.siblings", ["11", "12", "13", "0"]],
   ])("with another %s is refused: the path does not lead there", (place, value) => {
     expect(contradictionIn("semaphore", changed(sample, place, value))).toBe(
-      "merkle_proof does not lead from the identity of this secret to the root",
+      "merkle_proof does not lead from this secret's identity to the root",
     );
   });
 
@@ -261,17 +261,17 @@ describe("semaphore", () => {
     const place = (index: unknown) => complaints("semaphore", changed(sample, "merkle_proof.index", index));
     for (const index of [8, -1, 1.5, "5", 2 ** 53]) {
       expect(place(index), String(index)).toEqual([
-        "merkle_proof.index must be a whole number below 2^(number of siblings)",
+        "merkle_proof.index must be an integer below 2^(number of siblings)",
       ]);
     }
     const deep = changed(sample, "merkle_proof.siblings", Array(21).fill("1"));
     expect(complaints("semaphore", deep)).toEqual([
-      "merkle_proof.siblings must be a list of at most 20 decimal numbers in strings",
+      "merkle_proof.siblings must be a list of at most 20 decimal strings",
     ]);
     expect(complaints("semaphore", { ...sample, secret: "0" })).toEqual(["secret must not be 0"]);
     expect(complaints("semaphore", { ...sample, message: "ä".repeat(500) })).toEqual([]);
     expect(complaints("semaphore", { ...sample, message: `${"ä".repeat(500)}x` })).toEqual([
-      "message must have at most 1000 bytes",
+      "message must be at most 1000 bytes",
     ]);
   });
 

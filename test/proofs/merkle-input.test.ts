@@ -1,14 +1,17 @@
 // What may be submitted for the merkle circuit, what it is turned into, and what is said about the rest.
 
+
 import { describe, expect, test } from "vitest";
+import { validate } from "../../src/api/validation.ts";
 import { circuits } from "../../src/proofs/index.ts";
 
 const merkle = circuits.get("merkle");
 if (merkle === undefined) throw new Error("no merkle circuit");
 
 function problems(input: unknown): { path: string; message: string }[] {
-  const result = merkle?.input.safeParse(input);
-  return (result?.error?.issues ?? []).map(({ path, message }) => ({ path: path.join("/"), message }));
+  const result = merkle && validate(merkle.input, input);
+  const errors = result?.ok === false ? (result.problem.errors ?? []) : [];
+  return errors.map(({ pointer, detail }) => ({ path: pointer.slice(1), message: detail }));
 }
 
 describe("an accepted input", () => {
@@ -47,49 +50,49 @@ describe("a refused input names the field and says what is wrong", () => {
       "1,001 leaves",
       { leaves: Array(1001).fill("1") },
       "leaves",
-      "leaves has 1001 leaves, at most 1000 are allowed",
+      "leaves has 1001 leaves, but at most 1000 are allowed",
     ],
     ["a number as leaf", { leaves: ["1", 2] }, "leaves/1", "leaves[1] must be a string of hex digits"],
     [
       "dots",
       { leaves: ["1", "1", "1", "0x123..."] },
       "leaves/3",
-      'leaves[3] is "0x123...": the dots stand for digits that were left out, fill them in',
+      'leaves[3] is abbreviated: the dots stand for digits that were left out, so send the full value',
     ],
-    ["0x alone", { leaves: ["0x"] }, "leaves/0", "leaves[0] is empty: a leaf has 1 to 64 hex digits"],
-    ["an empty leaf", { leaves: [""] }, "leaves/0", "leaves[0] is empty: a leaf has 1 to 64 hex digits"],
-    ["a letter", { leaves: ["0x12g4"] }, "leaves/0", 'leaves[0] is "0x12g4": "g" is not a hex digit'],
-    ["a space", { leaves: ["12 "] }, "leaves/0", 'leaves[0] is "12 ": " " is not a hex digit'],
+    ["0x alone", { leaves: ["0x"] }, "leaves/0", "leaves[0] is empty, but a leaf needs 1 to 64 hex digits"],
+    ["an empty leaf", { leaves: [""] }, "leaves/0", "leaves[0] is empty, but a leaf needs 1 to 64 hex digits"],
+    ["a letter", { leaves: ["0x12g4"] }, "leaves/0", 'leaves[0] contains "g", which is not a hex digit'],
+    ["a space", { leaves: ["12 "] }, "leaves/0", 'leaves[0] contains " ", which is not a hex digit'],
     [
       "a newline at the end",
       { leaves: ["12\n"] },
       "leaves/0",
-      'leaves[0] is "12\\n": "\\n" is not a hex digit',
+      'leaves[0] contains "\\n", which is not a hex digit',
     ],
     [
       "65 digits",
       { leaves: [`0x${"1".repeat(65)}`] },
       "leaves/0",
-      "leaves[0] has 65 hex digits, a leaf has at most 64 (32 bytes)",
+      "leaves[0] has 65 hex digits, but the limit is 64 (32 bytes)",
     ],
     [
       "an index after the last leaf",
       { leaves: ["1", "2"], leaf_index: 2 },
       "leaf_index",
-      "leaf_index 2 is out of range: with 2 leaves it can be 0 to 1",
+      "leaf_index is out of range: it must be from 0 to 1, the index of the last leaf",
     ],
     ["a negative index", { leaves: ["1"], leaf_index: -1 }, "leaf_index", "leaf_index must not be negative"],
     [
       "half an index",
       { leaves: ["1"], leaf_index: 0.5 },
       "leaf_index",
-      "leaf_index must be a whole number, 0 for the first leaf",
+      "leaf_index must be an integer (0 for the first leaf)",
     ],
     [
       "an index as text",
       { leaves: ["1"], leaf_index: "0" },
       "leaf_index",
-      "leaf_index must be a whole number, 0 for the first leaf",
+      "leaf_index must be an integer (0 for the first leaf)",
     ],
   ])("%s", (_, input, path, message) => {
     expect(problems(input)).toEqual([{ path, message }]);

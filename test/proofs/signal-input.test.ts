@@ -15,7 +15,7 @@ test.each([null, {}, "1.5", 1.5, "1e3", "1,000", "-0x1", "ff", "true", 2 ** 53, 
 
 test("objects that are nested without end are refused", () => {
   const deep = JSON.parse(`${'{"a":'.repeat(50_000)}1${"}".repeat(50_000)}`);
-  expect(() => readSignals(deep, "input")).toThrow("has a name of more than 256 characters");
+  expect(() => readSignals(deep, "input")).toThrow("contains a name longer than 256 characters");
 });
 
 const file = { url: "https://example.com/file", sha256: "0".repeat(64), bytes: 1 };
@@ -37,7 +37,7 @@ test.each([
   [{ p: [1, 2], "p.x": 3 }, FIELDS, "input.p.x", "given twice"],
   [{ p: [1, 2, 3] }, FIELDS, "input.p", "does not have 2 numbers"],
   [{ p: { x: 1 } }, FIELDS, "input.p.y", "is missing"],
-  [{ p: { y: 2, x: 1 } }, WHOLE, "input.p", "give a number or a flat list"],
+  [{ p: { y: 2, x: 1 } }, WHOLE, "input.p", "must be a number or a flat list"],
 ])("the bus %j is not guessed", (input, signals, field, detail) => {
   expect(statement(signals, input)).toEqual({ ok: false, field, detail: expect.stringContaining(detail) });
 });
@@ -84,5 +84,5 @@ test("buffers and typed arrays, as JSON.stringify writes them, are lists", () =>
     "gap.0": [3],
     "gap.2": [4],
   });
-  expect(() => read({ a: Float32Array.of(0.5) })).toThrow("index 0 that is not a whole number");
+  expect(() => read({ a: Float32Array.of(0.5) })).toThrow("index 0 that is not an integer");
 });

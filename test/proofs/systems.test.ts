@@ -63,7 +63,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
         [`0${number}`, `${name} is not a canonical`],
       ];
     }
-    const outside = `${name} is on the curve, but not in its subgroup`;
+    const outside = `${name} is on the curve, but not in its prime-order subgroup`;
     if (Array.isArray(value[0])) {
       return [
         [g2Text(g2Of(value, curve).negate()), NO_PAIRING],
@@ -98,7 +98,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
         expect(verdict(replace(other)), name).toContain(reason);
       expect(verdict(replace(undefined))).toContain(`${name} is not`);
     }
-    expect(verdict({ ...made.proof, more: 1 })).toContain("has fields besides");
+    expect(verdict({ ...made.proof, more: 1 })).toContain("has fields other than");
   });
 
   test("a change to any signal is refused", () => {
@@ -195,7 +195,7 @@ describe.each(SCHEMES.filter(({ protocol }) => protocol === "groth16"))(
         "key has gnark commitments",
       );
       expect(judge(made)({ ...proof, Commitments: [Ar] })).toContain("Commitments is not a list of 0");
-      expect(judge(made)({ ...proof, Ar: { ...Ar, Z: [] } })).toContain("has fields besides X and Y");
+      expect(judge(made)({ ...proof, Ar: { ...Ar, Z: [] } })).toContain("has fields other than X and Y");
     });
   },
 );

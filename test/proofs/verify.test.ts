@@ -66,7 +66,7 @@ describe("a proof of something else", () => {
   ])("%s is refused, with its own signals and with those that were asked for", (_, expected) => {
     expect(expected).not.toEqual(public_inputs);
     expect(refusal(merkle.verify(proof, public_inputs, expected))).toMatch(
-      /public input \d is not the task's/,
+      /public input \d does not match the task/,
     );
     expect(refusal(merkle.verify(proof, expected, expected))).toBe("the pairing equation does not hold");
   });
@@ -75,7 +75,7 @@ describe("a proof of something else", () => {
 describe("public signals", () => {
   test.each(public_inputs.map((_, i) => i))("signal %i plus the field's order is refused", (i) => {
     const shifted = replaced(public_inputs, i, (BigInt(at(public_inputs, i)) + FIELD_ORDER).toString());
-    expect(refusal(merkle.verify(proof, shifted, public_inputs))).toBe(`public input ${i} is not the task's`);
+    expect(refusal(merkle.verify(proof, shifted, public_inputs))).toBe(`public input ${i} does not match the task`);
     expect(refusal(groth16(proof, shifted))).toContain(`public signal ${i} is not a canonical decimal`);
   });
 
@@ -111,9 +111,9 @@ describe("public signals", () => {
       3,
     ]) {
       expect(refusal(merkle.verify(proof, signals, public_inputs))).toBe(
-        "the public inputs are not a list of 3",
+        "the public inputs must be a list of length 3",
       );
-      expect(refusal(groth16(proof, signals))).toBe("the public signals are not a list of 3");
+      expect(refusal(groth16(proof, signals))).toBe("the public signals must be a list of length 3");
     }
   });
 });
@@ -147,7 +147,7 @@ describe("coordinates", () => {
   ])("a coordinate %s is not one", (_, change) => {
     for (const changed of everyCoordinate(change)) {
       expect(refusal(groth16(changed, public_inputs))).toContain(
-        "is not a canonical decimal below the field's order",
+        "is not a canonical decimal below the field order",
       );
     }
   });
@@ -245,7 +245,7 @@ describe("coordinates", () => {
     const affine = point.toAffine();
     const pi_b = [affine.x, affine.y, Fp2.ONE].map(({ c0, c1 }) => [c0.toString(), c1.toString()]);
     expect(refusal(groth16({ ...proof, pi_b }, public_inputs))).toBe(
-      "pi_b is on the curve, but not in its subgroup of prime order",
+      "pi_b is on the curve, but not in its prime-order subgroup",
     );
   });
 });

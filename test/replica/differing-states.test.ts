@@ -92,7 +92,7 @@ describe("a follower whose state differs from the majority's", () => {
     expect(cluster.warnings).toEqual([expect.stringContaining(`the state of ${name} differs`)]);
     expect((await observe(name, "metrics")).result).toContain(`troika_state_differs{node="${name}"} 1`);
     heal();
-    await group.time.until("it answers again", 15_000, () => logged("this replica answers again").length > 0);
+    await group.time.until("it answers again", 15_000, () => logged("serving requests again").length > 0);
     expect(await group.time.outcome(group.read(name))).toMatchObject({ type: "answer" });
     expect((await observe(name, "health")).result).toMatchObject({ status: "healthy" });
     // The leader learns it from the answer to its next heartbeat.
@@ -109,7 +109,7 @@ describe("a follower whose state differs from the majority's", () => {
     await group.time.pass(500);
     failAt(3);
     await group.apply(ODD);
-    await group.time.until("it answers again", 15_000, () => logged("this replica answers again").length > 0);
+    await group.time.until("it answers again", 15_000, () => logged("serving requests again").length > 0);
     await group.time.pass(500);
     stop();
     expect(refused).toEqual([]);
@@ -167,7 +167,7 @@ test("a replica without which no leader can be elected replaces its state by tha
   away.other = "";
   away.transfers = false;
   await time.until("it leads", 20_000, () => group.seen.leader === wrong);
-  expect(logged("this replica answers again")).toHaveLength(1);
+  expect(logged("serving requests again")).toHaveLength(1);
   expect((await group.apply(EVENT)).outcome).toMatchObject({ seq: 4 });
 });
 
@@ -179,7 +179,7 @@ test("a replica that crashes at any step of the replacement ends with the state 
   await group.apply(EVENT);
   const passed = new Set<string>();
   for (let at = 1; ; at++) {
-    const answersAgain = () => logged("this replica answers again").length;
+    const answersAgain = () => logged("serving requests again").length;
     const strike = new Strike(at, (step) => /CREATE|DROP|state (?:checkpoint|differs)/.test(step), 1);
     await group.apply(ODD);
     await time.until("it is noticed", 5_000, () => logged("state: differs from").length === at);
@@ -206,7 +206,7 @@ test("a leader whose state differs from the majority's transfers leadership and 
   failAt(1);
   await group.apply(EVENT);
   await group.apply(ODD);
-  await group.time.until("it answers again", 15_000, () => logged("this replica answers again").length > 0);
+  await group.time.until("it answers again", 15_000, () => logged("serving requests again").length > 0);
   expect(group.leader).not.toBe(before);
   expect(group.seen.term).toBe(term + 1);
   expect(logged("stopping this instance")).toEqual([]);

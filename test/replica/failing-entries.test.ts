@@ -150,7 +150,7 @@ describe("a command that the state machine fails to apply", () => {
     await group.fault(away, "stop");
     const large: Body = { ...EVENT, body: JSON.stringify("x".repeat(50_000)) };
     for (let nth = 0; nth < 60; nth++) await group.apply(large);
-    const taken = () => group.logs.some((line) => line.includes("snapshot: taken in"));
+    const taken = () => group.logs.some((line) => line.includes("snapshot: installed"));
     await group.fault(away, "start");
     await group.time.until("a snapshot is pulled", 5_000, () =>
       group.logs.some((line) => line.includes("snapshot: pulling")),

@@ -59,7 +59,7 @@ test("the history is the same everywhere", async () => {
   await prove(TASKS);
   await group.fault(away, "start");
   await group.time.until("a snapshot was taken in", 20_000, () =>
-    group.logs.some((line) => line.includes("snapshot: taken in")),
+    group.logs.some((line) => line.includes("snapshot: installed")),
   );
   const { leader } = group;
   await group.fault(leader, "stop");

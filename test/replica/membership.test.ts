@@ -83,7 +83,7 @@ describe("writes are not delayed", () => {
       await grow("coordinator-5");
     });
     expect(await growing).toBeLessThan(HARDLY_MS);
-    const taken = group.logs.filter((line) => line.includes("snapshot: taken in"));
+    const taken = group.logs.filter((line) => line.includes("snapshot: installed"));
     expect(taken).toHaveLength(2);
     expectNothingLost();
   });

@@ -96,7 +96,7 @@ describe.each(DEPTH_RULES)("calls stay below the depth limit by the rule %s", (r
     for (let nth = 0; nth < 40; nth++) await group.apply({ ...EVENT, body: `"${"x".repeat(200_000)}"` });
     const { term } = seen;
     await group.fault(behind, "start");
-    await time.until("the snapshot", 60_000, () => logs.some((line) => line.includes("snapshot: taken in")));
+    await time.until("the snapshot", 60_000, () => logs.some((line) => line.includes("snapshot: installed")));
     expect(platform.invocations.filter(({ path }) => path === "/peer/transfer").length).toBeGreaterThan(20);
     expect([platform.depthErrors, seen.term]).toEqual([0, term]);
   });

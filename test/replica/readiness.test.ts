@@ -75,7 +75,7 @@ describe("a group that cannot wake", () => {
     for (const name of NAMES) {
       expect(await healthOf(name)).toMatchObject({
         status: "unhealthy",
-        reason: expect.stringContaining("tries again"),
+        reason: expect.stringContaining("triggers a retry"),
         raft: { is_leader: false, asleep: false },
       });
     }
@@ -150,7 +150,7 @@ test("a leader whose followers respond but store nothing is unhealthy and not re
   expect((await look<Leadership>(group.leader, "leadership")).leads).toBe(true);
   expect(await ready()).toBe(false);
   const health = await healthOf(group.leader);
-  expect(health).toMatchObject({ status: "unhealthy", reason: expect.stringContaining("has applied none") });
+  expect(health).toMatchObject({ status: "unhealthy", reason: expect.stringContaining("has not applied") });
 });
 
 test("a replica that has failed and was not restarted is unhealthy, and its leader reports it as unreachable", async () => {
@@ -169,5 +169,5 @@ test("a replica that has failed and was not restarted is unhealthy, and its lead
     reason: expect.stringContaining("this replica failed"),
   });
   const { warnings } = await look<{ warnings: readonly string[] }>(group.leader, "cluster");
-  expect(warnings).toEqual([`${failed} has been silent for more than ${DETECTION_MS / 1_000} s`]);
+  expect(warnings).toEqual([`${failed} has not responded for more than ${DETECTION_MS / 1_000} s`]);
 });

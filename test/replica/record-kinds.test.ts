@@ -42,7 +42,7 @@ describe("a new kind of record", () => {
     const { disk } = upgraded();
     removeKind();
     expect(() => new Store(storageOn(disk))).toThrow(
-      "there are records of kind quotas, which this code does not know: upgrade this replica",
+      "this release does not support records of kind quotas: upgrade this replica",
     );
     expect(disk.exec("SELECT body FROM quotas_0", []).rows).toHaveLength(1);
   });
@@ -80,7 +80,7 @@ describe("a replica with older code that is sent a snapshot with a new kind of r
           ? answer.replace('"rows":[', `"rows":[${JSON.stringify(row)},`)
           : answer;
       await group.fault(away, "start");
-      const refusal = /snapshot: .* not taken in: there are records of kind quotas, .* upgrade this replica/;
+      const refusal = /snapshot: .* not installed: .* records of kind quotas: upgrade this replica/;
       await time.until("it says so", 20_000, () => logs.some((line) => refusal.test(line)));
       const { result } = await time.outcome(
         group.call<{ result: { event_count: number } }>(away, "/observe", { what: "status" }),

@@ -215,7 +215,7 @@ describe("on a thin line", () => {
     platform.latencyOfAnswer = ({ path }) => (path === "/peer/transfer" ? 8_000 : 1);
     await group.fault(follower, "start");
     await time.until("the snapshot", 90_000, () =>
-      group.logs.some((line) => line.includes("snapshot: taken in")),
+      group.logs.some((line) => line.includes("snapshot: installed")),
     );
   });
 });

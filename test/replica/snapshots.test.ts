@@ -65,7 +65,7 @@ describe("a replica that was stopped during three log compactions", () => {
     const stop = group.load(4, (answer) => answer.type !== "applied" && refused.push(answer));
     await group.fault(away, "start");
     await group.time.until("a snapshot was taken in", 20_000, () =>
-      group.logs.some((line) => line.includes("snapshot: taken in")),
+      group.logs.some((line) => line.includes("snapshot: installed")),
     );
     await group.time.pass(1_000);
     stop();
@@ -95,7 +95,7 @@ test("a read that waits for an entry ends when a snapshot contains it", async ()
   expect((await group.time.outcome(polled)).count).toBeGreaterThan(50);
   expect(await group.time.outcome(read)).toMatchObject({ type: "answer", applied_index: index });
   expect(group.time.now - began).toBeLessThan(2_000);
-  expect(group.logs.some((line) => line.includes("snapshot: taken in"))).toBe(true);
+  expect(group.logs.some((line) => line.includes("snapshot: installed"))).toBe(true);
 });
 
 test("a follower gets the leader's events, also if a checkpoint changes the tables while it downloads the end of a snapshot", async () => {
@@ -116,7 +116,7 @@ test("a follower gets the leader's events, also if a checkpoint changes the tabl
   };
   await group.fault(away, "start");
   await time.until("a snapshot was taken in", 20_000, () =>
-    logs.some((line) => line.includes("snapshot: taken in")),
+    logs.some((line) => line.includes("snapshot: installed")),
   );
   stop();
   expect(checkpoints).toBeGreaterThan(0);
@@ -166,12 +166,12 @@ describe("a snapshot that was changed on its way", () => {
       };
       await group.fault(away, "start");
       await group.time.until("a snapshot was taken in", 20_000, () =>
-        logs.some((line) => line.includes("snapshot: taken in")),
+        logs.some((line) => line.includes("snapshot: installed")),
       );
       expect(garbled).toBe(1);
       const refusals = logs.filter((line) => /snapshot: from \S+ refused: .* rows with digest/.test(line));
       expect(refusals).toHaveLength(1);
-      const [, kept] = /taken in index=\d+ rows=\d+ kept=(\d+)/.exec(logs.join("\n")) ?? [];
+      const [, kept] = /installed index=\d+ rows=\d+ kept=(\d+)/.exec(logs.join("\n")) ?? [];
       expect(Number(kept)).toBeGreaterThan(50);
       await expectEqualRecords();
     });
@@ -206,7 +206,7 @@ describe("failures of any replica while a snapshot is installed", () => {
       }
       platform.fate = () => "arrives";
       await time.until("a snapshot was taken in", 60_000, () =>
-        logs.some((line) => line.includes("snapshot: taken in")),
+        logs.some((line) => line.includes("snapshot: installed")),
       );
       await time.pass(3_000);
       stop();

@@ -186,8 +186,8 @@ describe("state of another version", () => {
   });
 
   test.each([
-    [oldest - 1, /has version 1, .* run the code that wrote it, export the group there, and import/],
-    [newest + 1, /has version 4, .* upgrade this replica, which runs older code; nothing was changed/],
+    [oldest - 1, /has version 1, .* export the data with the release that wrote it, and import/],
+    [newest + 1, /has version 4, .* upgrade this replica, which runs an older release; nothing was changed/],
   ])("is refused in a sentence that says what to do, and stays as it is: version %i", (v, sentence) => {
     const disk = stateOf(v);
     expect(() => new Store(storageOn(disk))).toThrow(sentence);

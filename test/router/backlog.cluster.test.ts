@@ -26,7 +26,7 @@ it("a full backlog refuses new tasks with 503 and Retry-After until a task has e
   for (const prefix of ["", ...cluster.names.map((name) => `/replicas/${name}`)]) {
     const { status, body, headers } = await cluster.post(`${prefix}/api/v1/tasks/merkle`, { leaves: ["04"] });
     expect([prefix, status, body.code, headers.get("retry-after")]).toEqual([prefix, 503, "overloaded", "5"]);
-    expect(body).toMatchObject({ retryable: true, detail: expect.stringContaining("3 are allowed") });
+    expect(body).toMatchObject({ retryable: true, detail: expect.stringContaining("the limit is 3") });
   }
   const cached = await submit("01");
   expect([cached.status, cached.body.status]).toEqual([200, "cached"]);

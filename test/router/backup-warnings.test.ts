@@ -7,7 +7,7 @@ const backup = (hours: number) => ({ folder_id: "f", time: hoursAgo(hours), lack
 
 test.each<[string, readonly Partial<ReplicaReport>[], readonly string[]]>([
   ["the cluster expects no report", [{}], []],
-  ["it has had none", [{ backup: null }, { backup: null }], ["knows of no backup"]],
+  ["it has had none", [{ backup: null }, { backup: null }], ["no backup has been recorded"]],
   [
     "the last one is 25 hours old, and a replica is behind",
     [{ backup: backup(49) }, { backup: backup(25) }],

@@ -74,11 +74,11 @@ describe("the calls to replicas for one request", () => {
 describe("a refusal", () => {
   it("suggests a stale read for reads, but not for writes", async () => {
     for (const [reads, advice] of [
-      [true, "in the API, add ?consistency=stale to read what one replica knows"],
-      [false, "nothing was accepted"],
+      [true, { detail: "no leader", http_hint: expect.stringContaining("?consistency=stale") }],
+      [false, { detail: "no leader; nothing was changed" }],
     ] as const) {
       const { result } = await timed(clusterOf(fakeGroup(), { reads }).read(lease, "leader"));
-      expect(result).toMatchObject({ ok: false, problem: { detail: `no leader; ${advice}` } });
+      expect(result).toMatchObject({ ok: false, problem: advice });
     }
   });
 });

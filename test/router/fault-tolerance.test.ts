@@ -43,17 +43,17 @@ test.each<[string, readonly ReplicaOverview[], Partial<GroupView>]>([
     { asleep: true },
   ],
   [
-    "coordinator-2 and coordinator-3 do not take part",
+    "coordinator-2 and coordinator-3 are unavailable",
     [replica(1), absent(2, "replica-stopped"), absent(3, "replica-unreachable"), replica(4), replica(5)],
     { voters: 5, quorum: 3, configured: 5, failures_tolerated_now: 2 },
   ],
   [
-    "coordinator-3 has heard nothing from the leader for 40 s",
+    "coordinator-3 has not heard from the leader for 40 s",
     [...ALL.slice(0, 2), replica(3, { heard_ms_ago: 40_000 })],
     { failures_tolerated_now: 0 },
   ],
   [
-    "coordinator-3 finds no leader",
+    "coordinator-3 cannot find a leader",
     [...ALL.slice(0, 2), replica(3, { role: "candidate" })],
     { failures_tolerated_now: 0 },
   ],

@@ -301,7 +301,7 @@ describe("an overdue response", () => {
     fake.observed("coordinator-2", { term: 5, leads: true, ready: true });
     fake.observed("coordinator-3", { term: 5, leader: "coordinator-2" });
     await fake.stream();
-    expect(given).toContain("another replica answered");
+    expect(given).toContain("another replica responded");
   });
 });
 
@@ -492,7 +492,7 @@ describe("a replica's own routes", () => {
   });
 
   it.each([
-    [notLeader("coordinator-1"), "no answer from a leader"],
+    [notLeader("coordinator-1"), "no leader responded"],
     [{ ...noLeader, detail: "this replica has applied 3 of the 9 entries" }, "has applied 3 of the 9"],
   ])("say that the replica may be behind, and not that the group has no leader", async (declined, reason) => {
     const fake = fakeGroup("coordinator-1");

@@ -48,9 +48,9 @@ describe("the backlog", () => {
     submit(submission("b"));
     const next = submission("c");
     expect(noRoom(next, { tasks: 3 })).toBeUndefined();
-    expect(noRoom(next, { tasks: 2 })).toMatch(/^2 tasks wait or are being proved, and 2 are allowed$/);
+    expect(noRoom(next, { tasks: 2 })).toMatch(/has 2 tasks, and the limit is 2 \(MAX_BACKLOG\)$/);
     expect(noRoom(next, { bytes: 300 })).toBeUndefined();
-    expect(noRoom(next, { bytes: 299 })).toMatch(/have 200 bytes, this one has 100, and 299 are allowed$/);
+    expect(noRoom(next, { bytes: 299 })).toMatch(/total 200 bytes, this task would add 100, and the limit is 299 /);
   });
 
   test("accepts repeats at the limit: the same content, idempotency key or command", () => {

@@ -78,10 +78,10 @@ describe("a batch", () => {
     const { coordinator } = machine;
     expect(coordinator.backlogRefusal(command, { tasks: 3, bytes: 30 })).toBeUndefined();
     expect(coordinator.backlogRefusal(command, { tasks: 2, bytes: 30 })).toMatch(
-      /2 more are submitted at once/,
+      /would add 2 more/,
     );
     expect(coordinator.backlogRefusal(command, { tasks: 3, bytes: 29 })).toMatch(
-      /these 2 have 20, and 29 are allowed/,
+      /these 2 tasks would add 20, and the limit is 29/,
     );
   });
 });
@@ -138,7 +138,7 @@ describe("a bulk change", () => {
     const command = { v: 1, id: "c", type: "change-tasks", task_ids: ["failed", "completed"] } as const;
     const limits = { tasks: 3, bytes: 1_000 };
     expect(machine.coordinator.backlogRefusal({ ...command, action: "retry" }, limits)).toMatch(
-      /3 are allowed/,
+      /the limit is 3/,
     );
     expect(machine.coordinator.backlogRefusal({ ...command, action: "cancel" }, limits)).toBeUndefined();
   });

@@ -78,7 +78,7 @@ test("a task says why it went to the end of the queue, until a retry gives its p
     renderTask(machine.coordinator.query({ type: "task", task_id: "t" }) as TaskView).waiting;
   expect(waiting()).toMatchObject({
     interruptions: 10,
-    reason: expect.stringContaining("end of the queue, because 10 pools were stopped while they proved it"),
+    reason: expect.stringContaining("back of the queue, because pool shutdowns interrupted it 10 times"),
   });
   machine.apply({ type: "change-tasks", action: "retry", task_ids: ["t"] });
   expect(waiting()).not.toHaveProperty("interruptions");

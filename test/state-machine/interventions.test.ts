@@ -296,7 +296,7 @@ describe("retrying by hand", () => {
     const machine = failed();
     machine.submit({ task_id: "b" });
     const command = { v: 1, id: "r", type: "retry-task", task_id: "a" } as const;
-    expect(machine.coordinator.backlogRefusal(command, { tasks: 1, bytes: 1_000 })).toMatch(/1 are allowed/);
+    expect(machine.coordinator.backlogRefusal(command, { tasks: 1, bytes: 1_000 })).toMatch(/the limit is 1/);
     expect(machine.coordinator.backlogRefusal(command, { tasks: 2, bytes: 1_000 })).toBeUndefined();
   });
 });

@@ -110,7 +110,7 @@ test("the histories notice if a released rule begins a version earlier or later"
 test("state of rules that this code lacks is not opened", () => {
   const { records } = new Machine();
   records.put("meta", "meta", { ...FRESH, rules: RULES_VERSION + 1 });
-  expect(() => new Machine(records)).toThrow(`version ${RULES_VERSION + 1} of the rules`);
+  expect(() => new Machine(records)).toThrow(`state machine version ${RULES_VERSION + 1}`);
   const writer = new SegmentWriter(1);
   writer.add("meta", "meta", contentOf("meta", "meta", records.get("meta", "meta")));
   expect(() => checkSegment(1, writer.finish()[0]?.body ?? "")).toThrow("upgrade this replica");

@@ -176,7 +176,7 @@ describe("the same content", () => {
         { v: machine.v, id: "c", type: "submit-task", task: taskOf({ task_id: "b", ...same }), by },
         { tasks: 1, bytes: 1_000 },
       );
-    expect([again(ANN), again(BEN)]).toEqual([undefined, expect.stringContaining("1 are allowed")]);
+    expect([again(ANN), again(BEN)]).toEqual([undefined, expect.stringContaining("the limit is 1")]);
   });
 });
 

@@ -254,7 +254,7 @@ test("an unknown command stops the state machine before it changes anything", ()
   const place = { index: 42, term: 1, time: machine.time };
   const unknown = { v: 1, id: "x", type: "cancel-everything" } as unknown as Command;
   expect(() => machine.coordinator.apply(unknown, place)).toThrow(
-    /entry 42: command cancel-everything of version 1/,
+    /entry 42: this release does not support version 1 of the command cancel-everything/,
   );
   const newer = { v: RULES_VERSION + 1, id: "x", type: "drain-worker", worker_id: "w" } as unknown as Command;
   expect(() => machine.coordinator.apply(newer, place)).toThrow(/entry 42.*upgrade/);

@@ -120,8 +120,8 @@ describe("with tokens", () => {
             403,
             "role-not-allowed",
           ]);
-          expect(body.detail).toContain(`needs a token with the role ${access}`);
-          expect(body.detail).toContain(`has the role ${role}`);
+          expect(body.detail).toContain(`requires the ${access}`);
+          expect(body.detail).toContain(`has the ${role} role`);
           refused += 1;
         }
       }

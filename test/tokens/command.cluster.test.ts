@@ -104,7 +104,7 @@ test("a token is created, listed, rotated with its limit, and revoked, and the c
 
 test("a full table is reported as a rejection, and leaves no folder", async () => {
   const send = fetch;
-  const full = { code: "token-limit", detail: "revoke some", retryable: false };
+  const full = { code: "token-limit", detail: "revoke tokens", retryable: false };
   vi.stubGlobal("fetch", async (url: string, init: RequestInit) =>
     init.method === "PUT" ? Response.json(full, { status: 409 }) : send(url, init),
   );

@@ -95,7 +95,7 @@ test("a host that was replaced while it was off does not act for the cluster", a
   await fault("heal");
   await expect.poll(() => statusAt(old.url, "old", "/api/v1/session")).toBe(503);
   expect(await attempts()).toEqual([503, 503, 503, 503]);
-  expect(await (await fetch(`${old.url}/readyz`)).text()).toMatch(/not a member.*removed/);
+  expect(await (await fetch(`${old.url}/readyz`)).text()).toMatch(/can't serve requests.*removed/);
   expect(await statusAt(old.url, "", "/livez")).toBe(200);
   await expect(
     operator.run("cluster", "--check", "--url", `${operator.url(TWO)},${old.url}`),

@@ -427,7 +427,7 @@ test("bad requests are refused with their reason, and change nothing", async () 
     ["a", { sha256, role: "admin" }, "must be one of"],
     ["a", { sha256, role: "prover", circuit: ["x"] }, "circuit"],
     ["a", { sha256, role: "prover", circuits: [] }, "circuits"],
-    ["a", { sha256, role: "prover", expires: "2020-01-01T00:00:00Z" }, "in the past"],
+    ["a", { sha256, role: "prover", expires: "2020-01-01T00:00:00Z" }, "must be in the future"],
     ["a", { sha256 }, "needs a role"],
   ] as const) {
     const answer = await site.ask(ONE, "root", `PUT /api/v1/tokens/${name}`, body);

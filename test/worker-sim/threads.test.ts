@@ -55,7 +55,7 @@ test("the file `input` adds private signals, and may repeat those of the task", 
   expect(await run(Buffer.from('{"p":"0x2","s":4}', "utf16le"))).toMatchObject({ public_inputs: ["8", "2"] });
   await expect(run('{"p":3,"s":4}')).rejects.toMatchObject(invalid("files.input.p differs from input.p"));
   await expect(run('{"s":12345678901234567890}')).rejects.toMatchObject(
-    invalid("files.input.s is above 2^53"),
+    invalid("files.input.s is 2^53 or larger"),
   );
   await expect(run("s=3")).rejects.toMatchObject(invalid("files.input is not JSON"));
 });
@@ -63,7 +63,7 @@ test("the file `input` adds private signals, and may repeat those of the task", 
 test("a field that is no signal is named as such, also if its value is no number", async () => {
   const run = (input: object) => threads.run({ ...mul, input });
   await expect(run({ id: "user-1", p: 2, s: 3 })).rejects.toMatchObject(invalid('mul has no input "id"'));
-  await expect(run({ p: 2, s: "three" })).rejects.toMatchObject(invalid("input.s is not a whole number"));
+  await expect(run({ p: 2, s: "three" })).rejects.toMatchObject(invalid("input.s is not an integer"));
 });
 
 test("the file `witness` replaces the calculation, if it fits task and key", async () => {

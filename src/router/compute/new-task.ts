@@ -53,7 +53,7 @@ function missingWitness({ circuit, options }: TaskRequest): Contradiction | unde
   if (options.files?.witness !== undefined || options.after?.witness !== undefined) return undefined;
   return {
     field: "files.witness",
-    detail: `is required, because ${circuit.name} was registered without a witness calculator`,
+    detail: `is missing: ${circuit.name} was registered without a witness calculator, so each task must include a witness`,
   };
 }
 

@@ -131,11 +131,11 @@ describe.each(
     const { proof } = made.files;
     for (let length = 2; length < proof.length; length += 62)
       expect(verify({ proof: proof.slice(0, length) }).valid).toBe(false);
-    expect(said(verify({ proof: `${proof}00` }))).toContain("1 byte follows its end");
+    expect(said(verify({ proof: `${proof}00` }))).toContain("1 trailing byte");
     const name = made.system === "groth16" ? "Commitments" : "Bsb22Commitments";
     const more = [...(made.proof[name] as unknown[]), { X: 1, Y: 2 }];
     expect(said(verify({ ...made.proof, [name]: more }))).toBe(`${name} is not a list of ${more.length - 1}`);
-    expect(said(verify({ ...made.proof, more: 1 }))).toContain("has fields besides");
+    expect(said(verify({ ...made.proof, more: 1 }))).toContain("has fields other than");
   });
 });
 
@@ -152,7 +152,7 @@ describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$nam
     const names = hashes.map((commitment_hash) => vkHash(define(bodyOf(made, { commitment_hash }))));
     expect(names.map((name) => names.indexOf(name))).toEqual([0, 0, 2, 3]);
     expect(said(verifierOf(made, { commitment_hash: "sha256" })(made.proof))).toContain(
-      "commitment_hash says, which is sha256",
+      "commitment_hash (sha256)",
     );
   });
 
@@ -166,7 +166,7 @@ describe.each(["0.16-groth16-three", "0.16-plonk-three"].map(gnarkVector))("$nam
       public_inputs,
     });
     const secret = `0x000000020000000100000003${made.public.slice(26)}`;
-    expect(output.safeParse({ proof, public: secret }).error?.message).toContain("has secret values");
+    expect(output.safeParse({ proof, public: secret }).error?.message).toContain("contains secret values");
   });
 
   test("a key's file that is cut off or of the other system is refused", () => {
@@ -195,7 +195,7 @@ describe("a Groth16 key with commitments", () => {
       "anyone can forge",
     );
     expect(changed({ CommitmentKeys: keys.with(2, { ...first, G: second.GSigmaNeg }) })).toContain(
-      "not that of the first",
+      "does not match the first",
     );
     expect(changed({ CommitmentKeys: keys.slice(1) })).toContain("CommitmentKeys is not a list of 3");
     // The first commitment can name the three signals, and not its own hash.
@@ -213,7 +213,7 @@ describe("a Groth16 key with commitments", () => {
   test("refuses a proof in the format of snarkjs, which would leave them out", () => {
     const plain = gnarkVector("0.16-groth16-plain");
     const { proof } = verifierOf(plain)(plain.proof) as { readonly proof: unknown };
-    expect(said(verifierOf(made)(proof))).toContain("has fields besides Ar");
+    expect(said(verifierOf(made)(proof))).toContain("has fields other than Ar");
   });
 });
 
@@ -222,7 +222,7 @@ test("a key of gnark 0.8 is refused if it has a commitment, whose challenge woul
   const withInfo = (Committed: readonly number[] | null) =>
     keyVerdict(made, { verifying_key: { ...made.vk, CommitmentInfo: { Committed } } });
   expect(withInfo(null)).toBe("accepted");
-  expect(withInfo([3])).toContain("a commitment of gnark 0.8");
+  expect(withInfo([3])).toContain("a commitment from gnark 0.8");
 });
 
 test("the router reads only a few compressed points of a key, because it cannot pause there", () => {
@@ -242,8 +242,8 @@ test("a degenerate key of gnark's PLONK is refused", () => {
     [{ Size: 2 }, "above Size"],
     [{ Generator: -1 }, "Generator is not"],
     [{ CosetShift: made.vk.Generator }, "distinct cosets"],
-    [{ CommitmentConstraintIndexes: [1, 2, 1] }, "not a gate of its own"],
-    [{ CommitmentConstraintIndexes: [1, 2, made.vk.Size] }, "not a gate of its own"],
+    [{ CommitmentConstraintIndexes: [1, 2, 1] }, "not a unique gate index"],
+    [{ CommitmentConstraintIndexes: [1, 2, made.vk.Size] }, "not a unique gate index"],
     [{ S: Array(3).fill({ X: 0, Y: 0 }) }, "S[0] is the point at infinity"],
   ];
   for (const [change, reason] of changes)
@@ -284,7 +284,7 @@ describe("SP1's PLONK wrap", () => {
   test("counts only where the definition names it, and there alone", () => {
     expect(underRealKey({}, proof)).toContain('register a new name with "wrap":"plonk"');
     expect(underRealKey({ wrap: "plonk" }, groth16)).toContain(
-      "is a Groth16 wrap, and the circuit accepts PLONK",
+      "is a Groth16 wrap, but the circuit accepts PLONK",
     );
     const identities = [undefined, "groth16", "plonk"].map((wrap) =>
       immutablePart(define({ system: "sp1", program_vkey, wrap })),

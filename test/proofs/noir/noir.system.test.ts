@@ -123,7 +123,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     [{ payments: paying(1, SECRET) }, /assertion failed with "a payment is above the limit".*main\.nr:10/],
     [{ payments: paying(0, 1) }, /assertion failed at `assert\(payment\.to != 0\)`/],
     [{ balance: 737 }, /assertion failed at `assert\(spent <= balance, f"\{spent\}/],
-    [{ balance: `${SECRET}000` }, /input\.balance must be of the type u32/],
+    [{ balance: `${SECRET}000` }, /input\.balance must be of type u32/],
     [{ payments: paying(undefined, 1) }, /input\.payments\[0\]\.to is missing/],
     [{ return: 751 }, /returns another value than the task expects/],
   ])("the input %j fails with a reason that shows no value", async (change, reason) => {

@@ -102,11 +102,11 @@ export function refusedSp1Proofs(): readonly { readonly proof: string; readonly 
     proof.slice(0, start(word)) + digits + proof.slice(start(word) + digits.length);
   const x = BigInt(`0x${proof.slice(start(3), start(4))}`);
   return [
-    { proof: `0x0e78f4db${proof.slice(10)}`, reason: "the proof is of SP1 6.0" },
+    { proof: `0x0e78f4db${proof.slice(10)}`, reason: "the proof comes from SP1 6.0" },
     { proof: put(2, words([7n + bn254.fields.Fr.ORDER])), reason: "public signal 4 is not a canonical" },
     { proof: put(3, words([x + bn254.fields.Fp.ORDER])), reason: "pi_a[0] is not a canonical" },
     { proof: put(3, words([0n, 0n])), reason: "pi_a is the point at infinity" },
-    { proof: put(5, g2Words(g2Text(outsideG2(bn254)))), reason: "not in its subgroup" },
+    { proof: put(5, g2Words(g2Text(outsideG2(bn254)))), reason: "not in its prime-order subgroup" },
     { proof: put(9, proof.slice(start(3), start(5))), reason: "the pairing equation does not hold" },
   ];
 }

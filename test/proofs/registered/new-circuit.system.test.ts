@@ -95,7 +95,7 @@ test(
     if (!another.ok) throw new Error(another.detail);
     expect(verify(another.statement, { proof, public_inputs: publicSignals })).toEqual({
       valid: false,
-      reason: "public input 2 (context) is not the task's",
+      reason: "public input 2 (context) does not match the task",
     });
   },
   TIMEOUT_MS,

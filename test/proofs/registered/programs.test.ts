@@ -57,13 +57,13 @@ describe.each(sp1Versions.map(({ version }) => version))("SP1 %s", (version) => 
     expect(reasonOf(other(UNPINNED, { proof: { proof, public_values } }))).toBe(NO_PAIRING);
     const signals = public_inputs.toSpliced(1, 1, "1");
     expect(reasonOf(verify(UNPINNED, { proof: { proof, public_values }, public_inputs: signals }))).toBe(
-      "public input 1 is not the task's",
+      "public input 1 does not match the task",
     );
   });
 
   test("a proof of another length is refused", () => {
     const bytes = proof.length / 2 - 1;
-    const message = `a proof of SP1 ${version} has ${bytes} bytes, and this one has`;
+    const message = `an SP1 ${version} proof must be ${bytes} bytes, but this one is`;
     expect(reason({ proof: proof.slice(0, -2) })).toBe(`${message} ${bytes - 1}`);
     expect(reason({ proof: `${proof}00` })).toBe(`${message} ${bytes + 1}`);
   });
@@ -74,8 +74,8 @@ describe("SP1 6", () => {
   const verify = registeredVerifier(define({ system: "sp1", program_vkey }));
 
   test.each([
-    ["exit code", 4 + 31, "the program failed: its exit code is 1"],
-    ["vk root", 4 + 32 + 31, "the vk root is not that of SP1 6.1"],
+    ["exit code", 4 + 31, "the program failed with exit code 1"],
+    ["vk root", 4 + 32 + 31, "the vk root does not match SP1 6.1"],
     ["nonce", 4 + 64 + 31, NO_PAIRING],
   ])("another %s is refused", (_, byte, expected) => {
     const verdict = verify(UNPINNED, { proof: { proof: flipped(proof, byte), public_values } });
@@ -180,8 +180,8 @@ describe("versions", () => {
     const { program_vkey, public_values, proof } = sp1Fixture("6.0");
     const byDefault = registeredVerifier(define({ system: "sp1", program_vkey }));
     expect(reasonOf(byDefault(UNPINNED, { proof: { proof, public_values } }))).toBe(
-      "the proof is of SP1 6.0 (it has a soundness defect, GHSA-63x8-x938-vx33, fixed in 6.1.0), " +
-        "and the circuit accepts 5.0, 6.1",
+      "the proof comes from SP1 6.0 (it has a soundness defect, GHSA-63x8-x938-vx33, fixed in 6.1.0), " +
+        "but the circuit accepts 5.0, 6.1",
     );
     const named = checkDefinition(define({ system: "sp1", program_vkey, versions: ["6.0", "6.1"] }));
     expect(named).toMatchObject({
@@ -195,7 +195,7 @@ describe("versions", () => {
     const { program_vkey } = sp1Fixture("6.1");
     expect(checkDefinition(define({ system: "sp1", program_vkey, versions: ["7.0"] }))).toEqual({
       ok: false,
-      reason: "SP1 7.0 is not a known version of its proofs: choose from 4.0, 5.0, 6.0, 6.1",
+      reason: "SP1 7.0 is not a supported proof version: choose from 4.0, 5.0, 6.0, 6.1",
     });
     const tooLarge = define({ system: "sp1", program_vkey: `0x${"f".repeat(64)}` });
     expect(checkDefinition(tooLarge)).toMatchObject({ ok: false, reason: expect.stringContaining("order") });
@@ -219,10 +219,10 @@ describe("expected public values", () => {
   });
 
   test.each([
-    ["another hash", { sha256: "0".repeat(64) }, "journal: SHA-256 is not the task's"],
-    ["another beginning", { prefix: "0x6b" }, "journal: the first byte is not the task's"],
-    ["a longer beginning", { prefix: `${journal}00` }, "journal: the first 22 bytes are not the task's"],
-    ["other values", { equals: `${journal}00` }, "journal: SHA-256 is not the task's"],
+    ["another hash", { sha256: "0".repeat(64) }, "the SHA-256 of journal does not match the task's expect"],
+    ["another beginning", { prefix: "0x6b" }, "journal does not start with the task's 1-byte expect.prefix"],
+    ["a longer beginning", { prefix: `${journal}00` }, "journal does not start with the task's 22-byte expect.prefix"],
+    ["other values", { equals: `${journal}00` }, "the SHA-256 of journal does not match the task's expect"],
   ])("%s: the proof is refused", (_, expected, reason) => {
     expect(reasonOf(verify(statement(definition, expected), { proof: { seal, journal } }))).toBe(reason);
   });
@@ -250,14 +250,14 @@ test("a malformed submission is refused with a reason, and 256 kB of public valu
   const verify = registeredVerifier(define({ system: "sp1", program_vkey }));
   const largest = `0x${bytesToHex(new Uint8Array(256_000).fill(7))}`;
   for (const [submitted, reason] of [
-    [undefined, "is not an object with the fields proof and public_values"],
-    [null, "is not an object"],
-    ["0x", "is not an object"],
-    [{ proof }, "is not an object with the fields"],
-    [{ proof, public_values: "0x", vkey: program_vkey }, "is not an object with the fields"],
-    [{ proof, public_values: 7 }, "public_values is not a text that begins with 0x"],
-    [{ proof, public_values: "0x1" }, "public_values is not an even number of hexadecimal digits"],
-    [{ proof, public_values: "0xzz" }, "public_values is not an even number of hexadecimal digits"],
+    [undefined, "must be an object with the fields proof and public_values"],
+    [null, "must be an object"],
+    ["0x", "must be an object"],
+    [{ proof }, "must be an object with the fields"],
+    [{ proof, public_values: "0x", vkey: program_vkey }, "must be an object with the fields"],
+    [{ proof, public_values: 7 }, "public_values must be a string that starts with 0x"],
+    [{ proof, public_values: "0x1" }, "public_values must have an even number of hexadecimal digits"],
+    [{ proof, public_values: "0xzz" }, "public_values must have an even number of hexadecimal digits"],
     [{ proof: proof + "00".repeat(1_000), public_values: "0x" }, "proof has more than 1024 bytes"],
     [{ proof: "0x43", public_values: "0x" }, "unknown selector 0x43"],
     [{ proof, public_values: `${largest}00` }, "public_values has more than 256000 bytes"],

@@ -59,22 +59,22 @@ test("it takes no sealed task, no key of another form, and no proof without a ta
   await expect(circuits.put("a", { ...definition, sealed_only: true })).rejects.toThrow("not zero-knowledge");
   for (const program_vkey of [`0x01${"00".repeat(31)}`, `0x${"00".repeat(28)}7f000001`])
     await expect(circuits.put("a", { ...definition, program_vkey })).rejects.toThrow(
-      "not the key of a program",
+      "not a valid SP1 6 program key",
     );
   await circuits.put("a", definition);
   const { recipient } = await newIdentity();
   const sealed = await seal("a", { input: { secret: 1 } }, { recipient });
   await expect(tasks.submit("a", sealed)).rejects.toThrow("not zero-knowledge");
   await expect(circuits.verify({ circuit: "a", proof: {} })).rejects.toThrow(
-    "only when they complete a task",
+    "only when a worker delivers them",
   );
 });
 
 test.each([
-  ["no file", async () => ({ proof: "0x00" }), "must be {file_id}"],
-  ["an empty file", () => as("gpu").files.upload(new Uint8Array()), "ends too early"],
-  ["other bytes", () => as("gpu").files.upload(bytesOf("other", 100)), "begins wrongly"],
-  ["a panic", () => as("gpu").files.upload(recorded("panic")), "exit code is 1"],
+  ["no file", async () => ({ proof: "0x00" }), "must be a reference to an uploaded file"],
+  ["an empty file", () => as("gpu").files.upload(new Uint8Array()), "is truncated"],
+  ["other bytes", () => as("gpu").files.upload(bytesOf("other", 100)), "header is not recognized"],
+  ["a panic", () => as("gpu").files.upload(recorded("panic")), "exit code 1"],
   ["a large file", () => as("gpu").files.upload(new Uint8Array(4_000_001)), "at most 4000000"],
 ])("%s is refused as a proof", async (name, proof, reason) => {
   const { complete, task } = await leased(name.replaceAll(" ", "-"));
@@ -113,7 +113,7 @@ test("a verified file belongs to the task's owner, is served as it came, and is 
 
 test("a proof of another input than the task expects is refused", async () => {
   const { complete } = await leased("other", { expect: { prefix: "0x00" } });
-  await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow("not the task's");
+  await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow(/does not (match|start with) the task's/);
 });
 
 /** Uploads the bytes, and returns the file with the key of its one object in the store. */
@@ -140,7 +140,7 @@ test("a file that the store has changed spends no attempt, and its next upload i
   await bucket.put(key, Uint8Array.from(recorded("valid")) as never);
   await expect(complete(file)).rejects.toMatchObject({ code: "store-failed", retryable: true });
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
-  await expect(complete(await as("gpu").files.upload(bytes))).rejects.toThrow("begins wrongly");
+  await expect(complete(await as("gpu").files.upload(bytes))).rejects.toThrow("header is not recognized");
 });
 
 test("completions beyond the router's room get a retryable answer, and spend no attempt", async () => {

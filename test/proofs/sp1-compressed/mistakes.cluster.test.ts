@@ -176,10 +176,10 @@ test("pool --try judges a compressed proof as the cluster does", async () => {
   }
   const forged = recorded("valid");
   forged.writeUInt8(forged.readUInt8(600_000) ^ 1, 600_000);
-  await expect(tried(forged)).rejects.toThrow("SP1's verifier refuses the proof");
-  await expect(tried(recorded("panic"))).rejects.toThrow("exit code is 1");
+  await expect(tried(forged)).rejects.toThrow("SP1's verifier rejected the proof");
+  await expect(tried(recorded("panic"))).rejects.toThrow("exit code 1");
   const other_input = { input: {}, expect: { prefix: "0x00" } };
-  await expect(tried(recorded("valid"), other_input)).rejects.toThrow("not the task's");
+  await expect(tried(recorded("valid"), other_input)).rejects.toThrow(/does not (match|start with) the task's/);
   expect((await tried(recorded("valid"))).output).toContain("The proof is valid.");
 });
 

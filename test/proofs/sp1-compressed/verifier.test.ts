@@ -40,30 +40,30 @@ function changed(at: number, change: (word: number) => number, file = valid): Bu
 test("a real proof is accepted with its public values, unless the task expects others", () => {
   const accepted = { valid: true, public_inputs: [], public_values: PUBLIC_VALUES };
   expect(verdict(valid, { public_values: { prefix: TEXT_HASH } })).toEqual(accepted);
-  expect(verdict(valid, { public_values: { prefix: "0x00" } })).toEqual(refused("not the task's"));
-  expect(verdict(valid, { public_values: { sha256: "0".repeat(64) } })).toEqual(refused("not the task's"));
+  expect(verdict(valid, { public_values: { prefix: "0x00" } })).toEqual({ ...refused("expect"), mismatch: true });
+  expect(verdict(valid, { public_values: { sha256: "0".repeat(64) } })).toEqual({ ...refused("expect"), mismatch: true });
 });
 
 test("a proof is refused for another program, also if its file claims that program", () => {
   const program_vkey = `0x${(BigInt(definition.program_vkey) ^ 1n).toString(16).padStart(64, "0")}`;
   expect(verdict(valid, { program_vkey })).toEqual(refused("another program"));
   const claiming = changed(STATED + 4 * 143, (word) => word ^ 1);
-  expect(verdict(claiming, { program_vkey })).toEqual(refused("verifier refuses"));
+  expect(verdict(claiming, { program_vkey })).toEqual(refused("verifier rejected"));
 });
 
 test("other public values are refused, also if the file states their hash", () => {
   const other = changed(PROOF_END + 8 + 32, (lines) => lines + 1);
-  expect(verdict(other)).toEqual(refused("not those that the program committed"));
+  expect(verdict(other)).toEqual(refused("differ from those that the program committed"));
   const hash = createHash("sha256").update(readProofFile(other).public_values).digest();
   for (const [i, byte] of hash.entries()) other.writeUInt32LE(byte, STATED + 4 * (32 + i));
-  expect(verdict(other)).toEqual(refused("verifier refuses"));
+  expect(verdict(other)).toEqual(refused("verifier rejected"));
 });
 
 test("the proof of a panic is refused, although SP1's verifier accepts it", () => {
   const panic = recorded("panic");
   const { proof, program } = readProofFile(panic);
   expect(sp1Verifies(proof, program)).toBe(true);
-  expect(verdict(panic)).toEqual(refused("its exit code is 1"));
+  expect(verdict(panic)).toEqual(refused("exit code 1"));
   expect(verdict(changed(STATED + 4 * 170, () => 0, panic))).toMatchObject({ valid: false });
 });
 
@@ -95,8 +95,8 @@ test("a changed bit is refused in every part of the file", () => {
 
 test("a file that is cut or has more bytes is refused", () => {
   for (const length of [0, 3, STATED, 600_000, PROOF_END, valid.length - 1])
-    expect(verdict(valid.subarray(0, length))).toEqual(refused("ends too early"));
-  expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(refused("1 byte follows"));
+    expect(verdict(valid.subarray(0, length))).toEqual(refused("is truncated"));
+  expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(refused("1 trailing byte"));
   const tee = Buffer.concat([valid.subarray(0, -1), Buffer.of(1), Buffer.alloc(8)]);
   expect(verdict(tee)).toEqual(refused("tee_proof"));
   expect(verdict(Buffer.from(valid).fill("v6.0.0", valid.length - 7, valid.length - 1))).toEqual(
@@ -116,7 +116,7 @@ test.each([
 test("a tensor with fewer items than its dimensions say does not reach the verifier", () => {
   const fewer = changed(FIRST_TENSOR, (length) => length - 1);
   const file = Buffer.concat([fewer.subarray(0, FIRST_TENSOR + 8), fewer.subarray(FIRST_TENSOR + 8 + 16)]);
-  expect(verdict(file)).toEqual(refused("does not have its dimensions"));
+  expect(verdict(file)).toEqual(refused("does not match its dimensions"));
 });
 
 test("a forged count cannot take much memory, and the next proof gets a new instance", async () => {

@@ -204,7 +204,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     [{ input: { p: 2, s: [3, 4] } }, "Error loading signal s: Too many values"],
     [
       { input: { p: 2, s: "secret" } },
-      "input.s is not a whole number: write it in decimal, or in hexadecimal with 0x",
+      "input.s is not an integer: write it in decimal, or in hexadecimal with 0x",
     ],
     [
       { input: { p: 2, s: 3 }, expect: { signal_0: 7 } },
@@ -276,7 +276,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     await eventually("the pool has a problem", async () => (await problem()) !== undefined);
     expect((await problem())?.reason).toMatch(reason);
     const { task_id } = await client.tasks.submit(circuit, { input: { p: 2, s: 3 } });
-    expect((await client.tasks.get(task_id)).waiting?.reason).toContain("The worker cpu says why it cannot");
+    expect((await client.tasks.get(task_id)).waiting?.reason).toContain("cpu has reported a problem");
   });
 
   test.each(["mul", "with-run"])(

@@ -1,0 +1,64 @@
+/**
+ * Messages can be reworded freely, except for the ones here. A released program matches each of them, or wrote
+ * the text that we match, so updating both sides in this repository isn't enough. Don't add to this list: give
+ * new code an error code or a field instead.
+ *
+ * The errors that the state machine stores are fixed too. The replays in test/state-machine cover those.
+ */
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { filesUnavailable } from "../../src/api/refusals.ts";
+import { otherProgram } from "../../src/proofs/systems/sp1-compressed/other-program.ts";
+import { explainCertificate, refusedKey } from "../../src/protocol/host-mismatch.ts";
+import { circuitProblem } from "../../src/router/middleware/authorization.ts";
+import { withTimeoutCause } from "../../src/router/routes/timeout-cause.ts";
+
+const source = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
+const certificateError = (cause: string): string =>
+  String(explainCertificate("coordinator-1", "coordinator-2", `invalid peer certificate: ${cause}`));
+
+test("pools since 0.6.0 pause a circuit whose prover runs the wrong program", () => {
+  expect(otherProgram("0x01", "0x02")).toContain("the proof is of another program than program_vkey");
+});
+
+test("pools since 0.8.0 don't warn about circuits that their token excludes", () => {
+  expect(circuitProblem("b", { owner: "gpu", circuits: ["a"] })?.detail).toContain("is limited to the circuits");
+});
+
+test("CLIs and routers since 0.8.0 recognize a host with the wrong key or CA", () => {
+  const remedy =
+    "On a member, `sudo troika hosts invite NAME=URL --out FOLDER` writes the right files for the odd host, where `sudo troika hosts install FOLDER` installs them";
+  expect(refusedKey("coordinator-1", "coordinator-1", "coordinator-2").message).toContain(remedy);
+  expect(certificateError("UnknownIssuer")).toContain(remedy);
+});
+
+test("CLIs since 0.10.0 recognize a host with an expired certificate", () => {
+  expect(certificateError("Expired")).toContain(
+    "Renew it with `sudo troika hosts install` on that host: see docs/security.md#certificates",
+  );
+});
+
+test("CLIs since 0.9.0 tell a file store outage from the other reasons for rejecting tasks", () => {
+  expect(filesUnavailable("ERROR")).toBe("their files cannot be stored or read: ERROR");
+});
+
+test("the installer recognizes the units that earlier installers wrote", () => {
+  expect(source("cli/install/systemd.ts")).toContain(
+    "\"# Troika's installer replaces this file. Make your changes with `systemctl edit`.\\n\"",
+  );
+});
+
+test("the CLI recognizes that clusters before 0.6.0 reject task names", () => {
+  expect(source("cli/submit/each.ts")).toContain('.startsWith("name is unknown")');
+});
+
+test("the router recognizes the timeouts that 0.6.0 pools blame on the machine", () => {
+  const causeOf = (code: string, message: string) =>
+    withTimeoutCause({ worker_id: "w", error_code: code, message, retryable: true, cause: "machine" }).cause;
+  const withheld = "The reason is withheld, because the same program has proved sealed tasks.";
+  expect(causeOf("timed-out", "The time limit was reached. out of memory")).toBeUndefined();
+  expect(causeOf("timed-out", withheld)).toBeUndefined();
+  expect(causeOf("timed-out", "The task is sealed, so the reason is withheld.")).toBeUndefined();
+  expect(causeOf("exit-71", withheld)).toBe("machine");
+  expect(causeOf("timed-out", "The time limit of 2 s (max_runtime_ms) was reached.")).toBe("machine");
+});
