@@ -232,9 +232,6 @@ describe("npm run troika -- token", () => {
     ]);
     writeFileSync(join(scratch, "other.json"), '{"TROIKA_TOKENS":"nonsense"}');
     const other = troika("token", "x", "prover", "--file", join(scratch, "other.json"));
-    expect([other.status, other.stderr]).toEqual([
-      1,
-      expect.stringContaining("TROIKA_TOKENS is invalid"),
-    ]);
+    expect([other.status, other.stderr]).toEqual([1, expect.stringContaining("TROIKA_TOKENS is invalid")]);
   });
 });

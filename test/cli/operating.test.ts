@@ -83,7 +83,9 @@ test("errors, descriptions and events reach terminals and logs escaped, and JSON
 test("proof saves the files of a completed task, and drain stops its worker", async () => {
   const { task_id, lease_id, public_inputs } = await leased("proved");
   const out = join(cluster.directory, "new", "my proof");
-  await expect(output("proof", task_id, "--out", out)).rejects.toThrow("has no proof, because its status is assigned");
+  await expect(output("proof", task_id, "--out", out)).rejects.toThrow(
+    "has no proof, because its status is assigned",
+  );
   await output("drain", "gpu");
   expect((await client.workers.get("gpu")).draining).toBe(true);
   await client.workers.complete(lease_id, { ...WORKER, proof: {}, public_inputs: public_inputs.map(String) });

@@ -34,7 +34,12 @@ describe("an invalid submission is 400 with a message that names the field", () 
     ["leaves null", { leaves: null }, "/leaves", /leaves must be a list/],
     ["leaves that are a string", { leaves: "0x1" }, "/leaves", /leaves must be a list/],
     ["leaves that are an object", { leaves: { 0: "0x1" } }, "/leaves", /leaves must be a list/],
-    ["1,001 leaves", { leaves: Array(1001).fill("0x1") }, "/leaves", /leaves has 1001 leaves, but at most 1000/],
+    [
+      "1,001 leaves",
+      { leaves: Array(1001).fill("0x1") },
+      "/leaves",
+      /leaves has 1001 leaves, but at most 1000/,
+    ],
     ["an index after the last leaf", index(2), "/leaf_index", /leaf_index is out of range.*0 to 1/],
     ["a very large index", index(1e300), "/leaf_index", /leaf_index/],
     ["a negative index", index(-1), "/leaf_index", /leaf_index must not be negative/],

@@ -74,7 +74,9 @@ describe.concurrent("a machine's fault", () => {
     const watching = troika("watch", first, "--url", at.url);
     await until("the task has failed twice more", async () => (await lastFailure()) >= before + 2);
     rmSync(join(machine.home, "full"));
-    expect((await watching).output).toMatch(/a problem with that machine, so it doesn't count.*No space left/);
+    expect((await watching).output).toMatch(
+      /a problem with that machine, so it doesn't count.*No space left/,
+    );
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
@@ -134,7 +136,9 @@ test("a backlog outlasts the only machine while it exits with 1, and the error i
   const tasks = await Promise.all(Array.from({ length: 6 }, () => fleet.submit()));
   machine.start();
   await haveFailed(fleet, tasks);
-  expect((await troika("workers", "--url", at.url)).output).toMatch(/(until it is fixed|Check the prover|to be fixed).*driver mismatch/);
+  expect((await troika("workers", "--url", at.url)).output).toMatch(
+    /(until it is fixed|Check the prover|to be fixed).*driver mismatch/,
+  );
   const [first = ""] = tasks;
   const watching = troika("watch", first, "--url", at.url);
   await until(
@@ -142,7 +146,9 @@ test("a backlog outlasts the only machine while it exits with 1, and the error i
     async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 4,
   );
   rmSync(join(machine.home, "broken"));
-  expect((await watching).output).toMatch(/(until it is fixed|Check the prover|to be fixed).*driver mismatch/);
+  expect((await watching).output).toMatch(
+    /(until it is fixed|Check the prover|to be fixed).*driver mismatch/,
+  );
   for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
 });
 

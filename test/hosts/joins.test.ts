@@ -62,7 +62,9 @@ test.concurrent("a host joins only with the cluster's store, under any address o
   await restartWith(operator, TWO, alias);
   await add();
   await restartWith(operator, TWO, other.variables);
-  await expect(operator.cluster([ONE], "promote", TWO)).rejects.toThrow("coordinator-2 uses a different bucket");
+  await expect(operator.cluster([ONE], "promote", TWO)).rejects.toThrow(
+    "coordinator-2 uses a different bucket",
+  );
 
   await restartWith(operator, TWO, alias);
   await operator.start(THREE);

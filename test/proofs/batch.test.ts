@@ -24,7 +24,8 @@ test("noble, mcl and batches agree on valid and changed proofs of every kind", (
 // The check asks whether a homomorphism gives 0, and the twist's group is cyclic. So these four points decide it for all.
 test("the subgroup check by the endomorphism refuses a point of each prime order of the cofactor", () => {
   expect(COFACTOR_PRIMES.reduce((product, prime) => product * prime)).toBe(noble.G2.Point.CURVE().h);
-  for (const point of TORSION) expect(() => parseG2(mcl, g2Text(point), "B")).toThrow("not in its prime-order subgroup");
+  for (const point of TORSION)
+    expect(() => parseG2(mcl, g2Text(point), "B")).toThrow("not in its prime-order subgroup");
 });
 
 test("a statement whose sum is infinity is verified", () => {

@@ -175,9 +175,7 @@ describe("range", () => {
 
 test("preimage takes two numbers, neither fewer nor more", () => {
   for (const preimage of [[], ["1"], ["1", "2", "3"], "12", { 0: "1", 1: "2", length: 2 }]) {
-    expect(complaints("preimage", { preimage })).toEqual([
-      "preimage must be a list of two decimal strings",
-    ]);
+    expect(complaints("preimage", { preimage })).toEqual(["preimage must be a list of two decimal strings"]);
   }
 });
 

@@ -1,6 +1,5 @@
 // What may be submitted for the merkle circuit, what it is turned into, and what is said about the rest.
 
-
 import { describe, expect, test } from "vitest";
 import { validate } from "../../src/api/validation.ts";
 import { circuits } from "../../src/proofs/index.ts";
@@ -57,10 +56,15 @@ describe("a refused input names the field and says what is wrong", () => {
       "dots",
       { leaves: ["1", "1", "1", "0x123..."] },
       "leaves/3",
-      'leaves[3] is abbreviated: the dots stand for digits that were left out, so send the full value',
+      "leaves[3] is abbreviated: the dots stand for digits that were left out, so send the full value",
     ],
     ["0x alone", { leaves: ["0x"] }, "leaves/0", "leaves[0] is empty, but a leaf needs 1 to 64 hex digits"],
-    ["an empty leaf", { leaves: [""] }, "leaves/0", "leaves[0] is empty, but a leaf needs 1 to 64 hex digits"],
+    [
+      "an empty leaf",
+      { leaves: [""] },
+      "leaves/0",
+      "leaves[0] is empty, but a leaf needs 1 to 64 hex digits",
+    ],
     ["a letter", { leaves: ["0x12g4"] }, "leaves/0", 'leaves[0] contains "g", which is not a hex digit'],
     ["a space", { leaves: ["12 "] }, "leaves/0", 'leaves[0] contains " ", which is not a hex digit'],
     [

@@ -75,7 +75,9 @@ describe("a proof of something else", () => {
 describe("public signals", () => {
   test.each(public_inputs.map((_, i) => i))("signal %i plus the field's order is refused", (i) => {
     const shifted = replaced(public_inputs, i, (BigInt(at(public_inputs, i)) + FIELD_ORDER).toString());
-    expect(refusal(merkle.verify(proof, shifted, public_inputs))).toBe(`public input ${i} does not match the task`);
+    expect(refusal(merkle.verify(proof, shifted, public_inputs))).toBe(
+      `public input ${i} does not match the task`,
+    );
     expect(refusal(groth16(proof, shifted))).toContain(`public signal ${i} is not a canonical decimal`);
   });
 

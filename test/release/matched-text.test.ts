@@ -22,7 +22,9 @@ test("pools since 0.6.0 pause a circuit whose prover runs the wrong program", ()
 });
 
 test("pools since 0.8.0 don't warn about circuits that their token excludes", () => {
-  expect(circuitProblem("b", { owner: "gpu", circuits: ["a"] })?.detail).toContain("is limited to the circuits");
+  expect(circuitProblem("b", { owner: "gpu", circuits: ["a"] })?.detail).toContain(
+    "is limited to the circuits",
+  );
 });
 
 test("CLIs and routers since 0.8.0 recognize a host with the wrong key or CA", () => {
@@ -44,7 +46,7 @@ test("CLIs since 0.9.0 tell a file store outage from the other reasons for rejec
 
 test("the installer recognizes the units that earlier installers wrote", () => {
   expect(source("cli/install/systemd.ts")).toContain(
-    "\"# Troika's installer replaces this file. Make your changes with `systemctl edit`.\\n\"",
+    '"# Troika\'s installer replaces this file. Make your changes with `systemctl edit`.\\n"',
   );
 });
 

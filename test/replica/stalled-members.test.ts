@@ -42,7 +42,9 @@ test("a follower that responds to heartbeats but stores no entries is unhealthy,
   await writeFor(DETECTION_MS + 500);
   const stalled = await view();
   expect(stalled.members.find(({ node_id }) => node_id === standing)).toMatchObject({ reachable: true });
-  expect(stalled.warnings).toEqual([expect.stringMatching(`^${standing} is responding, but has stored nothing`)]);
+  expect(stalled.warnings).toEqual([
+    expect.stringMatching(`^${standing} is responding, but has stored nothing`),
+  ]);
   expect(stalled.failures_tolerated_now).toBe(0);
   expect(await healthOf(standing)).toBe("unhealthy");
   expect(await healthOf(group.leader)).toBe("healthy");

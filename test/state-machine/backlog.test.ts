@@ -50,7 +50,9 @@ describe("the backlog", () => {
     expect(noRoom(next, { tasks: 3 })).toBeUndefined();
     expect(noRoom(next, { tasks: 2 })).toMatch(/has 2 tasks, and the limit is 2 \(MAX_BACKLOG\)$/);
     expect(noRoom(next, { bytes: 300 })).toBeUndefined();
-    expect(noRoom(next, { bytes: 299 })).toMatch(/total 200 bytes, this task would add 100, and the limit is 299 /);
+    expect(noRoom(next, { bytes: 299 })).toMatch(
+      /total 200 bytes, this task would add 100, and the limit is 299 /,
+    );
   });
 
   test("accepts repeats at the limit: the same content, idempotency key or command", () => {

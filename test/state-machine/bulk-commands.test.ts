@@ -77,9 +77,7 @@ describe("a batch", () => {
     const command = { v: 1, id: "b", type: "submit-batch", items } as const;
     const { coordinator } = machine;
     expect(coordinator.backlogRefusal(command, { tasks: 3, bytes: 30 })).toBeUndefined();
-    expect(coordinator.backlogRefusal(command, { tasks: 2, bytes: 30 })).toMatch(
-      /would add 2 more/,
-    );
+    expect(coordinator.backlogRefusal(command, { tasks: 2, bytes: 30 })).toMatch(/would add 2 more/);
     expect(coordinator.backlogRefusal(command, { tasks: 3, bytes: 29 })).toMatch(
       /these 2 tasks would add 20, and the limit is 29/,
     );

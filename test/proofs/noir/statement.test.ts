@@ -92,12 +92,7 @@ test("public parameters are bound, and the return value is open unless the task 
 
 test.each([
   [{ n: undefined }, undefined, "input.n", "is missing"],
-  [
-    { p: { x: 1, y: "4242" } },
-    undefined,
-    "input.p.y",
-    "must be of type i8: an integer from -128 to 127",
-  ],
+  [{ p: { x: 1, y: "4242" } }, undefined, "input.p.y", "must be of type i8: an integer from -128 to 127"],
   [{ flags: [true, 4242] }, undefined, "input.flags[1]", "must be true or false"],
   [{ tag: "\ud800" }, undefined, "input.tag", "must be a string of 2 bytes in UTF-8"],
   [{}, { return: [1, 2, 3] }, "expect.return", "must be a list of 2"],

@@ -221,7 +221,11 @@ describe("expected public values", () => {
   test.each([
     ["another hash", { sha256: "0".repeat(64) }, "the SHA-256 of journal does not match the task's expect"],
     ["another beginning", { prefix: "0x6b" }, "journal does not start with the task's 1-byte expect.prefix"],
-    ["a longer beginning", { prefix: `${journal}00` }, "journal does not start with the task's 22-byte expect.prefix"],
+    [
+      "a longer beginning",
+      { prefix: `${journal}00` },
+      "journal does not start with the task's 22-byte expect.prefix",
+    ],
     ["other values", { equals: `${journal}00` }, "the SHA-256 of journal does not match the task's expect"],
   ])("%s: the proof is refused", (_, expected, reason) => {
     expect(reasonOf(verify(statement(definition, expected), { proof: { seal, journal } }))).toBe(reason);

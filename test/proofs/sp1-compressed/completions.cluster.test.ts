@@ -113,7 +113,9 @@ test("a verified file belongs to the task's owner, is served as it came, and is 
 
 test("a proof of another input than the task expects is refused", async () => {
   const { complete } = await leased("other", { expect: { prefix: "0x00" } });
-  await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow(/does not (match|start with) the task's/);
+  await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow(
+    /does not (match|start with) the task's/,
+  );
 });
 
 /** Uploads the bytes, and returns the file with the key of its one object in the store. */

@@ -179,7 +179,9 @@ test("pool --try judges a compressed proof as the cluster does", async () => {
   await expect(tried(forged)).rejects.toThrow("SP1's verifier rejected the proof");
   await expect(tried(recorded("panic"))).rejects.toThrow("exit code 1");
   const other_input = { input: {}, expect: { prefix: "0x00" } };
-  await expect(tried(recorded("valid"), other_input)).rejects.toThrow(/does not (match|start with) the task's/);
+  await expect(tried(recorded("valid"), other_input)).rejects.toThrow(
+    /does not (match|start with) the task's/,
+  );
   expect((await tried(recorded("valid"))).output).toContain("The proof is valid.");
 });
 

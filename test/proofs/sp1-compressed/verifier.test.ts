@@ -40,8 +40,14 @@ function changed(at: number, change: (word: number) => number, file = valid): Bu
 test("a real proof is accepted with its public values, unless the task expects others", () => {
   const accepted = { valid: true, public_inputs: [], public_values: PUBLIC_VALUES };
   expect(verdict(valid, { public_values: { prefix: TEXT_HASH } })).toEqual(accepted);
-  expect(verdict(valid, { public_values: { prefix: "0x00" } })).toEqual({ ...refused("expect"), mismatch: true });
-  expect(verdict(valid, { public_values: { sha256: "0".repeat(64) } })).toEqual({ ...refused("expect"), mismatch: true });
+  expect(verdict(valid, { public_values: { prefix: "0x00" } })).toEqual({
+    ...refused("expect"),
+    mismatch: true,
+  });
+  expect(verdict(valid, { public_values: { sha256: "0".repeat(64) } })).toEqual({
+    ...refused("expect"),
+    mismatch: true,
+  });
 });
 
 test("a proof is refused for another program, also if its file claims that program", () => {
