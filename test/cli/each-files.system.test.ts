@@ -244,7 +244,7 @@ test("while the only prover fails every task, no command promises a time, and al
   const worker = await workerFor("broken", "gpu-7");
   await worker.complete(await worker.take(), "proof");
   for (let nth = 0; nth < 10; nth++) await worker.fail(await worker.take(), "no CUDA device");
-  const line = /10 failed, waits for a repair: exit-1: no CUDA device \(\d+ s\)$/;
+  const line = /10 failed, waiting for a worker to be fixed: exit-1: no CUDA device \(\d+ s\)$/;
   await eventually("the run says so", async () => line.test(shown.at(-1) ?? ""), 30_000);
   const { circuits, failing_workers } = await client.overview();
   expect([circuits?.broken?.finish_ms, failing_workers]).toEqual([
@@ -256,10 +256,10 @@ test("while the only prover fails every task, no command promises a time, and al
 
   await client.tasks.submit("broken", { input: { n: "more" } });
   expect(await printed("circuits")).toMatch(
-    /broken .* 1 open, waits for a repair\n.*broken on gpu-7 waits for a repair: exit-1: no CUDA device\n$/s,
+    /broken .* 1 open, waiting for a worker to be fixed\n.*broken on gpu-7 is waiting for a worker to be fixed: exit-1: no CUDA device\n$/s,
   );
   expect(await printed("workers")).toMatch(
-    /gpu-7 +active, failing .*ended 10 of these tasks.*no CUDA device/s,
+    /gpu-7 +active, failing .*10 of these tasks failed.*no CUDA device/s,
   );
   expect(await (await fetch(`${cluster.url}/metrics`)).text()).toMatch(/^coordinator_workers_failing\S* 1$/m);
 });

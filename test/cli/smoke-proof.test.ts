@@ -44,7 +44,7 @@ const take = () =>
 
 test("without a worker for merkle, smoke says why and leaves no task", async () => {
   await expect(smoke("--timeout", "1")).rejects.toThrow(
-    /No worker proves merkle.*tokens.*--circuit.*was canceled/,
+    /No worker can prove merkle.*token.*--circuit.*was canceled/,
   );
   expect((await team.overview()).backlog?.tasks).toBe(0);
 });

@@ -201,7 +201,9 @@ describe("one type for all requests", () => {
 
   test("another circuit in the body, and an expect that nothing checks, are not accepted silently", async () => {
     const task = { circuit: "raw", input: { block: 2 } };
-    expect((await submit("program/strict", task)).body.detail).toBe("circuit is not the circuit of the path");
+    expect((await submit("program/strict", task)).body.detail).toBe(
+      "circuit in the body does not match the circuit in the URL",
+    );
     expect((await submit("program", task)).body.warnings).toEqual([expect.stringContaining("was ignored")]);
     expect((await submit("raw", { ...task, expect: { prefix: "0x01" } })).status).toBe(400);
   });
@@ -234,7 +236,7 @@ test("a worker is told which capability it lacks", async () => {
   const circuits = ["raw", "rav"].map((name) => ({ name, vk_hash }));
   const worker = { worker_id: "unable", boot_id: "1", max_concurrent_tasks: 1, circuits };
   expect((await cluster.post("/api/v1/workers", worker)).body.warnings).toEqual([
-    expect.stringMatching(/raw: the worker's capabilities lack "files"$/),
+    expect.stringMatching(/raw: the worker's capabilities don't include "files"$/),
     expect.stringMatching(/rav: there is no such circuit$/),
   ]);
 });
@@ -287,7 +289,11 @@ test("a worker may write null, is told of a wrong key, and can report a failure 
     cluster.post("/api/v1/workers", { ...worker, circuits: [{ name: "preimage", vk_hash }] });
   expect((await register(vk_hash.slice(0, 16))).body).toMatchObject({
     circuits: [],
-    warnings: [expect.stringContaining(`preimage: its vk_hash is wrong; the cluster's is ${vk_hash}`)],
+    warnings: [
+      expect.stringContaining(
+        `preimage: the worker's vk_hash differs from the cluster's, which is ${vk_hash}`,
+      ),
+    ],
   });
   expect((await register(vk_hash)).body).not.toHaveProperty("warnings");
   const beat = (leases: unknown) => cluster.post("/api/v1/workers/go/heartbeat", { boot_id: "1", leases });

@@ -398,7 +398,7 @@ test.each([
   ["external", { input: { n: 1 }, Input: { n: 2 } }, "mean input?"],
   ["external", { input: {}, Sealed: { Envelope: "…" } }, "mean sealed?"],
   ["merkle", { input: { leaves: ["1"] }, Sealed: { Envelope: "…" } }, "mean sealed?"],
-  ["merkle", { input: { leaves: ["1", "2"] }, leafIndex: 1 }, "leaf_index must be beside"],
+  ["merkle", { input: { leaves: ["1", "2"] }, leafIndex: 1 }, "leaf_index must be in the same object"],
 ])("%s refuses %j, alone and in a batch", async (circuit, body, reason) => {
   const refusal = { status: 400, detail: expect.stringContaining(reason) };
   expect((await cluster.post(`/api/v1/tasks/${circuit}`, body)).body).toMatchObject(refusal);
@@ -491,7 +491,5 @@ test("gnark gets a number above 2^53 with all its digits, and may return public 
     `{"input":{"n":1,"salt":${LARGE}}}`,
     `{"input":{"n":1},"expect":{"digest":${LARGE}}}`,
   ])
-    expect((await cluster.post("/api/v1/tasks/circom", request)).body.detail).toContain(
-      "above 2^53 as strings",
-    );
+    expect((await cluster.post("/api/v1/tasks/circom", request)).body.detail).toContain("2^53 or larger");
 });

@@ -137,7 +137,7 @@ test("a backlog outlasts the only machine while it exits with 1, and the error i
   machine.start();
   await haveFailed(fleet, tasks);
   expect((await troika("workers", "--url", at.url)).output).toMatch(
-    /(until it is fixed|Check the prover|to be fixed).*driver mismatch/,
+    /wait until it is fixed.*driver mismatch/,
   );
   const [first = ""] = tasks;
   const watching = troika("watch", first, "--url", at.url);
@@ -146,9 +146,7 @@ test("a backlog outlasts the only machine while it exits with 1, and the error i
     async () => (await fleet.outcomes(first)).filter((one) => one === "failed").length >= 4,
   );
   rmSync(join(machine.home, "broken"));
-  expect((await watching).output).toMatch(
-    /(until it is fixed|Check the prover|to be fixed).*driver mismatch/,
-  );
+  expect((await watching).output).toMatch(/Check the prover.*driver mismatch/);
   for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
 });
 
@@ -172,7 +170,7 @@ test("submit --each says that its tasks wait for the repair of a prover", async 
   });
   rmSync(broken);
   const { output, errors } = await running;
-  expect(output + errors).toMatch(/(until it is fixed|Check the prover|to be fixed).*driver mismatch/);
+  expect(output + errors).toMatch(/to be fixed.*driver mismatch/);
   expect(output).toContain("4 of 4 results");
 });
 

@@ -37,7 +37,7 @@ test("a host that is down is not blamed for its key or its certificate", async (
   await three.kill();
   await eventually("another host leads", () => group.client.cluster.transferLeadership(ENTRY));
   await expect(add()).rejects.toThrow(/is not responding to the leader/);
-  expect(await shown()).not.toMatch(/cluster\.key|authority/);
+  expect(await shown()).not.toMatch(/cluster\.key|\bCA\b/);
 });
 
 test("another cluster.key is named, with the remedy", async ({ onTestFinished }) => {

@@ -219,7 +219,7 @@ describe("a running pool", () => {
       startPool({ prover: foreign }),
       "rejected these circuits",
       '"circuits":"merkle"',
-      "its vk_hash is wrong",
+      "vk_hash differs",
     );
   });
 

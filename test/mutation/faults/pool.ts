@@ -192,8 +192,8 @@ export const pool: readonly Mutation[] = [
     before: "? rest : report",
     after: "? report : report",
     killer: test(
-      "test/router/timeout-cause.test.ts",
-      "only the sentences of a pool of 0.6.0 lose their blame of the machine",
+      "test/release/matched-text.test.ts",
+      "the router recognizes the timeouts that 0.6.0 pools blame on the machine",
     ),
   },
   {

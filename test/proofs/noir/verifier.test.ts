@@ -57,7 +57,7 @@ test.each([
   [
     "a public input moved into it",
     { proof: { proof: `0x${word(second)}${hex.slice(2)}` }, public_inputs: [first] },
-    /list of 2/,
+    /list of length 2/,
   ],
   [
     "a public input above the order",

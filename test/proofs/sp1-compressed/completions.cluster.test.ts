@@ -75,7 +75,7 @@ test.each([
   ["an empty file", () => as("gpu").files.upload(new Uint8Array()), "is truncated"],
   ["other bytes", () => as("gpu").files.upload(bytesOf("other", 100)), "header is not recognized"],
   ["a panic", () => as("gpu").files.upload(recorded("panic")), "exit code 1"],
-  ["a large file", () => as("gpu").files.upload(new Uint8Array(4_000_001)), "at most 4000000"],
+  ["a large file", () => as("gpu").files.upload(new Uint8Array(4_000_001)), "limit for a proof is 4000000"],
 ])("%s is refused as a proof", async (name, proof, reason) => {
   const { complete, task } = await leased(name.replaceAll(" ", "-"));
   await expect(complete(await proof())).rejects.toMatchObject({ code: "proof-invalid" });
