@@ -1,7 +1,7 @@
 /** Finds the registered circuit that has the caller's zkey. */
 import { parse, resolve } from "node:path";
 import type { RegisteredCircuit } from "../src/api/circuits.ts";
-import type { Client } from "../src/client/index.ts";
+import { type Client, ClientError } from "../src/client/index.ts";
 import { pagesOf } from "../src/client/pages.ts";
 import { mayUseCircuit } from "../src/state-machine/owners.ts";
 import { printable } from "../src/telemetry/printable.ts";
@@ -26,6 +26,23 @@ const lists = new WeakMap<Client, readonly RegisteredCircuit[]>();
 
 export function forgetCircuits(client: Client): void {
   lists.delete(client);
+}
+
+/** Throws `circuit-unknown` if the name now belongs to a different build, as it can under `troika start --watch`. */
+export async function assertUnchanged(
+  client: Client,
+  known: RegisteredCircuit,
+  signal: AbortSignal,
+): Promise<void> {
+  const current = await client.circuits.get(known.name, { signal });
+  // A retired circuit may have lost its files, but it keeps its `vk_hash`.
+  const { artifacts = known.artifacts } = current as RegisteredCircuit;
+  const hasSameFiles = ["zkey", "wasm"].every(
+    (kind) => artifacts?.[kind]?.sha256 === known.artifacts?.[kind]?.sha256,
+  );
+  if (hasSameFiles && current.vk_hash === known.vk_hash) return;
+  const message = `${printable(known.name)} was rebuilt during this call. Try again with the new files.`;
+  throw new ClientError({ code: "circuit-unknown", status: 0, message, retryable: false });
 }
 
 async function readList(client: Client, signal: AbortSignal): Promise<readonly RegisteredCircuit[]> {

@@ -50,12 +50,16 @@ async function proveOn(
 ): Promise<ProofResult> {
   async function run() {
     const circuit = await findCircuit(settings, wanted, signal);
-    return runTask(settings, { circuit: circuit.name, ...(await orderFor(circuit)) }, signal);
+    return runTask(settings, { circuit, ...(await orderFor(circuit)) }, signal);
   }
-  const { proof, public_inputs } = await run().catch((error: unknown) => {
-    if (!hasCode(error, "circuit-retired", "circuit-unknown", "circuit-not-allowed")) throw error;
+  const { proof, public_inputs } = await run().catch(async (error: unknown) => {
+    if (!hasCode(error, "circuit-retired", "circuit-unknown", "circuit-not-allowed", "invalid-request"))
+      throw error;
     forgetCircuits(settings.client);
-    return run();
+    if (error.code !== "invalid-request") return run();
+    // If a newer build rejected the input, this reports the outdated key instead.
+    await findCircuit(settings, wanted, signal);
+    throw error;
   });
   if (proof === undefined || public_inputs?.length !== key.public_count || public_inputs.includes(null))
     throw new Error("The cluster has completed the task without a proof for this zkey.");

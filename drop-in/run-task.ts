@@ -1,6 +1,7 @@
 /** Runs one call as a task: submits it, waits for it, and removes what the call has created. */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { RegisteredCircuit } from "../src/api/circuits.ts";
 import { endedStatuses } from "../src/api/constants.ts";
 import type { TaskAnswer } from "../src/api/tasks.ts";
 import { backoff } from "../src/client/backoff.ts";
@@ -9,11 +10,12 @@ import { type Client, ClientError, type FileSource } from "../src/client/index.t
 import { type SealedFile, seal, sealFile } from "../src/client/sealed.ts";
 import { printable } from "../src/telemetry/printable.ts";
 import type { Signals } from "./clear-inputs.ts";
+import { assertUnchanged } from "./find-circuit.ts";
 import type { Settings } from "./settings.ts";
 import { say } from "./stderr.ts";
 
 export interface Order {
-  readonly circuit: string;
+  readonly circuit: RegisteredCircuit;
   readonly input: Signals;
   /** The only inputs that a sealed task may have outside its envelope. */
   readonly clear: Signals;
@@ -109,7 +111,7 @@ async function bodyOf(
   }
   const stored = await sealed_file?.upload(client, options);
   const request = { input, ...(file && stored && { files: { [file.name]: stored } }) };
-  const body = await seal(circuit, request, { recipient, public: Object.keys(clear) });
+  const body = await seal(circuit.name, request, { recipient, public: Object.keys(clear) });
   // `seal` also shows an input called `return`, which is public only in Noir.
   if (Object.keys(body.input).some((name) => !Object.hasOwn(clear, name)))
     throw new Error("Nothing was sent: `return` is not an input of the circuit.");
@@ -119,12 +121,13 @@ async function bodyOf(
 /** Returns undefined if the call must submit again. */
 async function attempt(
   client: Client,
-  circuit: string,
+  circuit: RegisteredCircuit,
   body: Awaited<ReturnType<typeof bodyOf>>,
   patience: Patience,
 ): Promise<TaskAnswer | undefined> {
   const idempotency_key = randomUUID();
-  const submit = (options: object) => client.tasks.submit(circuit, body, { idempotency_key, ...options });
+  const submit = (options: object) =>
+    client.tasks.submit(circuit.name, body, { idempotency_key, ...options });
   const { task_id, status } = await patience
     .repeat(() => submit({ signal: patience.signal }))
     .catch(async (error: unknown) => {
@@ -138,12 +141,14 @@ async function attempt(
       for (const { file_id } of late === undefined ? Object.values(body.files ?? {}) : [])
         await client.files.release(file_id, { retry_for_ms: 0 }).catch(() => {});
       if (late === undefined)
-        say(`a task of ${circuit} may stay in the cluster, which has not answered its submission.`);
+        say(`a task of ${circuit.name} may stay in the cluster, which has not answered its submission.`);
       throw error;
     });
   const is_own = status !== "cached";
   let task: TaskAnswer | undefined;
   try {
+    // A reload discards all tasks. So if the task still exists after this check, it belongs to this build.
+    await patience.repeat(() => assertUnchanged(client, circuit, patience.signal), RESTORE_MS);
     task = await ended(client, task_id, patience);
   } finally {
     if (is_own) await removeTask(client, task_id, task === undefined);
@@ -155,7 +160,7 @@ async function attempt(
 /** Returns the completed task, or throws its error. */
 export async function runTask(settings: Settings, order: Order, signal: AbortSignal): Promise<TaskAnswer> {
   const { circuit, file } = order;
-  const patience = new Patience(circuit, signal);
+  const patience = new Patience(circuit.name, signal);
   const sealed_file =
     file && settings.recipient !== undefined ? await sealFile(file.source, { signal }) : undefined;
   try {
@@ -171,7 +176,7 @@ export async function runTask(settings: Settings, order: Order, signal: AbortSig
       const advice = is_witness
         ? " (To find the constraint that the witness violates, run `snarkjs wtns check`.)"
         : "";
-      throw new Error(printable(`There is no proof of ${circuit}: ${error}${advice}`));
+      throw new Error(printable(`There is no proof of ${circuit.name}: ${error}${advice}`));
     }
   } finally {
     await sealed_file?.close();

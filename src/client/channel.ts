@@ -26,6 +26,8 @@ export interface ClientOptions {
   readonly binding?: { fetch(url: string, init?: never): Promise<unknown> };
   /** How long a call is repeated after its first failure. The default is 15 s. */
   readonly retry_for_ms?: number;
+  /** Receives the warnings about a submission. By default, each distinct one goes to `console.warn` once. */
+  readonly onWarning?: (warning: string) => void;
 }
 
 export const RETRY_FOR_MS = 15_000;

@@ -21,18 +21,25 @@ interface Described {
 
 type ClearCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<void>;
 
-/** Reads each circuit once, because its signals never change. */
+/** `troika start --watch` can give a name new signals, though a rebuild and reload take longer than this. */
+const CACHE_MS = 500;
+
 export function clearCheck<Options>(
   read: (circuit: string, options?: Options) => Promise<Described>,
 ): ClearCheck<Options> {
-  const known = new Map<string, Known>();
+  const known = new Map<string, Known & { readonly expiresAt: number }>();
   return async (circuit, task, options) => {
     const check = clearChecks.get(Object(task).sealed);
     if (check === undefined) return;
     try {
-      if (!known.has(circuit)) {
+      if (performance.now() >= (known.get(circuit)?.expiresAt ?? 0)) {
         const { signals = [], abi, retired } = await read(circuit, options);
-        if (!retired) known.set(circuit, { signals, is_noir: abi !== undefined });
+        if (!retired)
+          known.set(circuit, {
+            signals,
+            is_noir: abi !== undefined,
+            expiresAt: performance.now() + CACHE_MS,
+          });
       }
     } catch (error) {
       // The submission gets this answer too, and in a batch only for its own item.

@@ -33,7 +33,6 @@ import type {
 import type { Overview } from "../api/overview.ts";
 import type {
   AttemptView,
-  BatchItem,
   BatchSubmitted,
   BulkDone,
   BulkRequest,
@@ -63,6 +62,7 @@ import type { FileCalls } from "./files.ts";
 
 import type { WorkHints } from "./hints.ts";
 import type { Lease, WithLeases } from "./leases.ts";
+import type { BatchTask, Explicit, LooseRequest, TaskRequest, WithProof } from "./task-types.ts";
 import type { EndedTask } from "./task-waits.ts";
 
 export type { ClientOptions } from "./channel.ts";
@@ -105,9 +105,17 @@ export interface TaskFilter extends ReadOptions {
 
 export interface TaskCalls {
   submitMerkle(task: MerkleSubmission, options?: WriteOptions): Promise<Submission>;
-  submit(circuit: string, body: object, options?: WriteOptions): Promise<Submission>;
+  /** Submits a task. To have the compiler check its input, call `submit<Input>(…)`. */
+  submit<Input = unknown, Body extends object = never>(
+    circuit: string,
+    body: TaskRequest<Explicit<Input>> | LooseRequest<Body>,
+    options?: WriteOptions,
+  ): Promise<Submission>;
   /** With `wait`, returns when the task ends, or after that number of seconds. */
-  get(task_id: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskAnswer>;
+  get<Proof = unknown>(
+    task_id: string,
+    options?: ReadOptions & { readonly wait?: number },
+  ): Promise<WithProof<TaskAnswer, Proof>>;
   /** Returns one page, which can be empty although it has a `next_cursor`. */
   list(filter?: TaskFilter): Promise<List<TaskView>>;
   /** Yields the tasks of all pages, the newest first. `limit` is the size of a page. */
@@ -127,14 +135,17 @@ export interface TaskCalls {
   /** Removes an ended task with its input and proof. */
   delete(task_id: string, options?: CallOptions): Promise<void>;
   /** Submits tasks for any circuits, in as many requests as they need. Each item has its own result. */
-  batch(items: readonly BatchItem[], options?: WriteOptions): Promise<BatchSubmitted>;
+  batch<Input = unknown>(
+    items: readonly BatchTask<Explicit<Input>>[],
+    options?: WriteOptions,
+  ): Promise<BatchSubmitted>;
   /** Cancels, retries or deletes all tasks that match a filter, up to 10,000. `remaining` is the number of further matches. */
   bulk(request: BulkRequest, options?: CallOptions): Promise<BulkDone>;
   /** The proof in the format of snarkjs, or another file that snarkjs needs to verify it. */
-  proof(
+  proof<Content = unknown>(
     task_id: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
-  ): Promise<unknown>;
+  ): Promise<Content>;
   /**
    * The arguments of the circuit's verifier contract, as ethers and viem take them. The circuit needs a key on BN254.
    * `Arguments` is not checked: it lets the result fit the types of a contract's ABI.
@@ -144,15 +155,18 @@ export interface TaskCalls {
     options?: ReadOptions,
   ): Promise<Arguments>;
   /** Waits until the task ends, or for `timeout_ms` (60 s by default), and returns the task. */
-  wait(task_id: string, options?: ReadOptions & { readonly timeout_ms?: number }): Promise<TaskAnswer>;
+  wait<Proof = unknown>(
+    task_id: string,
+    options?: ReadOptions & { readonly timeout_ms?: number },
+  ): Promise<WithProof<TaskAnswer, Proof>>;
   /**
    * Yields each task once, when it has ended, and returns after the last one. It uses at most four connections for any number
    * of tasks. The ids may come from a generator that is still submitting.
    */
-  waitMany(
+  waitMany<Proof = unknown>(
     task_ids: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
-  ): AsyncGenerator<EndedTask, void>;
+  ): AsyncGenerator<WithProof<EndedTask, Proof>, void>;
 }
 
 export interface WorkerFilter extends ReadOptions {

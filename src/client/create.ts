@@ -8,7 +8,15 @@ import { inParts } from "./batch-parts.ts";
 import { parseCalldata } from "./calldata.ts";
 import { type Call, createChannel, deleting } from "./channel.ts";
 import { clearCheck } from "./clear-checks.ts";
-import type { CallOptions, Client, ClientOptions, ReadOptions, TaskFilter, WriteOptions } from "./client.ts";
+import type {
+  CallOptions,
+  Client,
+  ClientOptions,
+  ReadOptions,
+  TaskCalls,
+  TaskFilter,
+  WriteOptions,
+} from "./client.ts";
 import { notSent } from "./encode.ts";
 import { ClientError } from "./errors.ts";
 import { followEvents } from "./event-stream.ts";
@@ -22,6 +30,7 @@ import { pagesOf } from "./pages.ts";
 import { at, json, query } from "./paths.ts";
 import { submitting } from "./submitting.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
+import { logWarning } from "./warnings.ts";
 
 /** A removal takes long, because the member finishes its pending requests first. */
 const REMOVAL_MS = 40_000;
@@ -50,6 +59,7 @@ export function createClient(options: ClientOptions): Client {
 
 export function createClientWith(options: ClientOptions, fallback: Fallback | undefined): Client {
   const channel = createChannel(options, fallback);
+  const { onWarning = logWarning } = options;
 
   async function get<Body>(
     path: string,
@@ -98,7 +108,11 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     options: WriteOptions = {},
   ): Promise<Body> {
     const key = options.idempotency_key ?? crypto.randomUUID();
-    return postJson(path, body, expects, options, { headers: { "idempotency-key": key } });
+    const created = await postJson<Body>(path, body, expects, options, {
+      headers: { "idempotency-key": key },
+    });
+    for (const warning of [Object(created).warnings ?? []].flat()) onWarning(String(warning));
+    return created;
   }
 
   async function listTasks({ signal, retry_for_ms, ...filter }: TaskFilter = {}): Promise<List<TaskView>> {
@@ -153,7 +167,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
             return create(path, body, "task_id", options);
           }),
         ),
-      get: getTask,
+      get: getTask as TaskCalls["get"],
       list: listTasks,
       async *listAll(filter = {}) {
         // A name that is missing by mistake must not select every task.
@@ -164,7 +178,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       pipeline: (task_id, options) => read(at`/api/v1/tasks/${task_id}/pipeline`, "request_id", options),
       relatives: (task_id, { limit, cursor, ...options } = {}) =>
         read(at`/api/v1/tasks/${task_id}/relatives`, "parents", options, { limit, cursor }),
-      async proof(task_id, { file, ...options } = {}) {
+      async proof<Result>(task_id: string, { file, ...options }: Parameters<TaskCalls["proof"]>[1] = {}) {
         const is_text = file === "calldata";
         const { text, value } = await proofFile(
           task_id,
@@ -172,7 +186,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
           ofType(is_text ? "text/plain" : "json"),
           options,
         );
-        return is_text ? text : value;
+        return (is_text ? text : value) as Result;
       },
       calldata: async <Arguments>(task_id: string, options?: ReadOptions) =>
         parseCalldata((await proofFile(task_id, "calldata", CALLDATA, options)).text) as Arguments,
@@ -195,8 +209,8 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         postJson(at`/api/v1/tasks/${task_id}/retry`, undefined, "task_id", options),
       delete: (task_id, { signal, retry_for_ms } = {}) =>
         deleting(channel, { path: at`/api/v1/tasks/${task_id}`, signal, retry_for_ms }, "task-not-found"),
-      wait: (task_id, options) => waitForTask(channel, task_id, options),
-      waitMany: (task_ids, options) => waitForTasks(channel, task_ids, options),
+      wait: waitForTask.bind(undefined, channel) as TaskCalls["wait"],
+      waitMany: waitForTasks.bind(undefined, channel) as TaskCalls["waitMany"],
     },
     workers: {
       register: async (worker, options) =>

@@ -30,4 +30,5 @@ export { ClientError } from "./errors.ts";
 export type { FileCalls, FileProgress, FileSource, TransferOptions, UploadOptions } from "./files.ts";
 export type { WorkHints } from "./hints.ts";
 export type { Lease } from "./leases.ts";
+export type { BatchTask, FflonkProof, Groth16Proof, PlonkProof, TaskRequest } from "./task-types.ts";
 export type { EndedTask } from "./task-waits.ts";

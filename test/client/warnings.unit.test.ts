@@ -1,0 +1,26 @@
+/** An application learns of an ignored option even if it never reads the response's `warnings`. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { answering, scriptedServer } from "./scripted-server.ts";
+
+async function loggedFor(warnings: readonly string[], options: object = {}): Promise<readonly unknown[]> {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const { url } = await scriptedServer(answering(202, { task_id: "t", items: [], warnings }));
+  expect(await createClient({ url, ...options }).tasks.submit("c", {})).toMatchObject({ warnings });
+  await createClient({ url, ...options }).tasks.batch([]);
+  return warn.mock.calls.flat();
+}
+
+test("logs each distinct warning once per process, without control characters", async () => {
+  expect(await loggedFor(["delay\n", "items[0].tag", "items[1].tag"])).toEqual([
+    "troika: delay\\n",
+    "troika: items[0].tag",
+  ]);
+});
+
+test("passes every warning to onWarning instead of logging it", async () => {
+  const onWarning = vi.fn();
+  expect(await loggedFor(["prio"], { onWarning })).toEqual([]);
+  expect(onWarning.mock.calls).toEqual([["prio"], ["prio"]]);
+});

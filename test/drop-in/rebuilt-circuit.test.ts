@@ -1,0 +1,63 @@
+/** Under `start --watch`, a name can come to mean another circuit while an application is running. */
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { groth16 } from "../../drop-in/snarkjs.ts";
+import { createClient } from "../../src/client/index.ts";
+import { newIdentity, seal } from "../../src/client/sealed.ts";
+import { circuitFiles } from "../circuits/index.ts";
+import { answering, failing, scriptedServer } from "../client/scripted-server.ts";
+
+const files = circuitFiles("mul");
+const artifact = (path: string) => ({
+  sha256: createHash("sha256").update(readFileSync(path)).digest("hex"),
+});
+const ORIGINAL = {
+  source: "registered",
+  name: "c",
+  vk_hash: "1",
+  signals: [{ name: "p", count: 1, from: "input" }],
+  artifacts: { wasm: artifact(files.wasm), zkey: artifact(files.zkey) },
+};
+const TASK = { task_id: "t", status: "completed", proof: {}, public_inputs: ["6", "2"] };
+
+async function changingCluster() {
+  const state = { circuit: ORIGINAL, rejectsTasks: false };
+  const server = await scriptedServer((response) => {
+    const { method } = response.req;
+    if (method === "DELETE") answering(204, {}, { "x-request-id": "r" })(response);
+    else if (method === "POST" && state.rejectsTasks) failing(400, "invalid-request", false)(response);
+    else answering(200, { ...TASK, ...state.circuit, items: [state.circuit] })(response);
+  });
+  onTestFinished(() => void vi.unstubAllEnvs().useRealTimers());
+  return { ...server, state };
+}
+
+test.each([
+  ["zkey", false],
+  ["wasm", false],
+  ["zkey", true],
+])("a hook call reports that its %s was replaced (task rejected: %s)", async (kind, rejectsTasks) => {
+  const { url, state } = await changingCluster();
+  vi.stubEnv("TROIKA_URL", url).stubEnv("TROIKA_SEAL", "off");
+  const call = () => groth16.fullProve({ p: 2, s: 3 }, files.wasm, files.zkey);
+  await call();
+  state.circuit = { ...ORIGINAL, artifacts: { ...ORIGINAL.artifacts, [kind]: { sha256: "0" } } };
+  state.rejectsTasks = rejectsTasks;
+  await expect(call()).rejects.toThrow("troika circuits add");
+});
+
+test("the sealing client notices that an input has become private, and public again", async () => {
+  const { url, state, seen } = await changingCluster();
+  vi.useFakeTimers({ toFake: ["performance"] });
+  const { tasks } = createClient({ url });
+  const body = await seal("c", { input: { p: 2, s: 3 } }, { ...(await newIdentity()), public: ["p"] });
+  await tasks.submit("c", body);
+  state.circuit = { ...ORIGINAL, signals: [] };
+  vi.advanceTimersByTime(1_000);
+  await expect(tasks.submit("c", body)).rejects.toThrow("input.p");
+  state.circuit = ORIGINAL;
+  vi.advanceTimersByTime(1_000);
+  await tasks.submit("c", body);
+  expect(seen.filter(({ method }) => method === "POST")).toHaveLength(2);
+});
