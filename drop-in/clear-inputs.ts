@@ -29,7 +29,9 @@ export function namedPublicValues(circuit: RegisteredCircuit, public_values: rea
     at += count;
   }
   if (at !== public_values.length)
-    throw notSent(`the cluster's circuit ${printable(circuit.name)} has other public signals than the zkey.`);
+    throw notSent(
+      `the public signals of ${printable(circuit.name)} don't match the zkey. Check the circuit's registration.`,
+    );
   return Object.fromEntries(named);
 }
 
@@ -42,7 +44,7 @@ export function requestedInputs(circuit: RegisteredCircuit, input: Signals): Sig
 /** Returns the locator, or the reason why the wasm can't show which inputs are public. */
 async function locatorOf(wasm: FileArgument, key: LocalKey): Promise<Locate | string> {
   const calculator = await loadCalculator(await withSource(wasm, (all) => bytesAt(all, 0, all.size)));
-  if (calculator === undefined) return "a wasm of circom 1 does not show which inputs are public";
+  if (calculator === undefined) return "a wasm from circom 1 doesn't show which inputs are public";
   // With another circuit's key, private inputs could lie among the places of public signals.
   assertFits(calculator, key);
   // The last input starts the calculation, after which an output can look like that input.
@@ -89,9 +91,11 @@ export async function assertPublic(
     const { index, count = length } = locate(name) ?? {};
     if (index === undefined)
       throw notSent(
-        `the cluster asks for the input ${printable(name)} in the clear, but it is no public input of this wasm and zkey. Check the circuit's registration.`,
+        `the cluster asks for the input ${printable(name)} in the clear, but it isn't a public input of this wasm and zkey. Check the circuit's registration.`,
       );
     if (length !== count || index + length > key.public_count)
-      throw notSent(`the input ${printable(name)} has ${length} values, which is not its length.`);
+      throw notSent(
+        `the input ${printable(name)} has the wrong length (${length}${length === count ? "" : ` instead of ${count}`}).`,
+      );
   }
 }

@@ -86,7 +86,7 @@ function choose(
   const with_key = all.filter(({ artifacts }) => artifacts?.zkey?.sha256 === zkey.sha256);
   if (with_key.length === 0)
     return {
-      reason: `No circuit that this token may use has the zkey with the SHA-256 ${zkey.sha256}. If it belongs to a retired version, use the current key. Otherwise, register it:`,
+      reason: `No circuit available to this token uses this zkey (SHA-256 ${zkey.sha256}). If it is from a retired version or an earlier build, use the current key. Otherwise, register it:`,
       needs_circuit: true,
     };
   function flawOf({ signals = [], witness_only, artifacts }: RegisteredCircuit): string | undefined {
@@ -94,7 +94,7 @@ function choose(
       return "the cluster would replace its --context input";
     if (wasm === undefined) return undefined;
     if (witness_only) return "it has no wasm, which fullProve needs";
-    return (artifacts?.wasm ?? wasm).sha256 === wasm.sha256 ? undefined : "it has another wasm";
+    return (artifacts?.wasm ?? wasm).sha256 === wasm.sha256 ? undefined : "with a different wasm";
   }
   const fitting = with_key.filter((circuit) => flawOf(circuit) === undefined);
   if (fitting.length === 0)
@@ -108,7 +108,7 @@ function choose(
   const [only] = chosen;
   if (only !== undefined && chosen.length === 1) return { circuit: only };
   return {
-    reason: `The circuits ${namesOf(fitting)} have the same zkey. Name one of them in TROIKA_CIRCUITS, or retire the others.`,
+    reason: `The circuits ${namesOf(fitting)} have the same zkey. Choose one with TROIKA_CIRCUITS, or retire the others.`,
     needs_circuit: false,
   };
 }

@@ -87,7 +87,10 @@ export async function hashOf(source: LocalSource, fingerprint?: string): Promise
 
 /** Returns a function that reads the beginning of a section. Both formats list each section's id, length and content. */
 async function sectionsOf(source: FileSource, kind: "zkey" | "wtns") {
-  const invalid = () => new Error(`The ${kind} file has an invalid format, or is cut off.`);
+  const invalid = () =>
+    new Error(
+      `The ${kind} file has an invalid format or is truncated. Check the order of the arguments, and that the file is complete.`,
+    );
   const head = await bytesAt(source, 0, HEAD_BYTES);
   if (head.length < HEAD_BYTES || head.toString("latin1", 0, 4) !== kind) throw invalid();
   if (head.readUInt32LE(8) > SECTIONS_MAX) throw invalid();
@@ -118,7 +121,7 @@ export function readKey(zkey: FileArgument): Promise<LocalKey> {
   return withSource(zkey, async (source) => {
     const section = await sectionsOf(source, "zkey");
     const protocol = PROTOCOLS.get((await section(1, 4)).count());
-    if (protocol === undefined) throw new Error("The zkey is not a key of Groth16, PLONK or FFLONK.");
+    if (protocol === undefined) throw new Error("The zkey isn't a Groth16, PLONK or FFLONK key.");
     const { content, integer, count } = await section(2, HEADER_BYTES_MAX);
     const [_base_field, order] = [integer(count()), integer(count())];
     const [variables, public_count, _domain] = [count(), count(), count()];
@@ -145,6 +148,7 @@ export async function publicValuesOf(witness: FileSource, key: LocalKey): Promis
   const header = await section(1, HEADER_BYTES_MAX);
   assertFits({ order: header.integer(header.count()), witness_size: header.count() }, key);
   const { integer } = await section(2, (1 + key.public_count) * ELEMENT_BYTES);
-  if (integer(ELEMENT_BYTES) !== 1n) throw new Error("The wtns file does not begin with the constant 1.");
+  if (integer(ELEMENT_BYTES) !== 1n)
+    throw new Error("The wtns file is invalid, because it doesn't start with the constant 1.");
   return Array.from({ length: key.public_count }, () => String(integer(ELEMENT_BYTES)));
 }

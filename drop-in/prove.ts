@@ -39,7 +39,10 @@ async function withCall(
     return await use({ settings, key, signal });
   } catch (cause) {
     if (!signal.aborted) throw cause;
-    throw new Error(`There is no proof after ${timeout_ms} ms (TROIKA_TIMEOUT_MS).`, { cause });
+    throw new Error(
+      `Timed out with no proof after ${timeout_ms} ms. Check that a pool is running, or raise TROIKA_TIMEOUT_MS.`,
+      { cause },
+    );
   }
 }
 
@@ -62,7 +65,7 @@ async function proveOn(
     throw error;
   });
   if (proof === undefined || public_inputs?.length !== key.public_count || public_inputs.includes(null))
-    throw new Error("The cluster has completed the task without a proof for this zkey.");
+    throw new Error("The cluster completed the task without a proof for this zkey.");
   return { proof: proof as ProofResult["proof"], publicSignals: public_inputs as string[] };
 }
 
@@ -118,7 +121,7 @@ export function prove(protocol: Protocol, zkey: FileArgument, witness: FileArgum
         return { input: clear, clear, file: { name: "witness", source } };
       });
       if (result.publicSignals.join() === values.join()) return result;
-      throw new Error("The cluster has returned a proof with other public signals than the witness has.");
+      throw new Error("The cluster returned a proof whose public signals don't match the witness.");
     }),
   );
 }

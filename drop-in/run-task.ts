@@ -56,7 +56,7 @@ class Patience {
         const is_refused = error.code === "unauthorized";
         if (is_refused) refused_since = Math.min(refused_since, performance.now());
         if (is_refused ? performance.now() - refused_since >= refusal_ms : !error.retryable) throw error;
-        this.report(`The last request has failed: ${error.message}.`);
+        this.report(`The last request failed: ${error.message}.`);
         await sleep(PAUSE_MS, undefined, { signal: this.signal });
       }
     }
@@ -83,7 +83,7 @@ async function removeTask(client: Client, task_id: string, is_open: boolean): Pr
   } catch (error) {
     if (!hasCode(error, "task-not-found"))
       say(
-        `the task ${task_id} may stay in the cluster (${(error as Error).message}). Remove it with \`troika delete\`.`,
+        `couldn't delete task ${task_id} (${(error as Error).message}). Remove it with \`troika delete ${task_id}\`.`,
       );
   }
 }
@@ -95,7 +95,7 @@ async function bodyOf(
   sealed_file: SealedFile | undefined,
   patience: Patience,
 ): Promise<{ readonly files?: Readonly<Record<string, { readonly file_id: string }>> }> {
-  const onTrouble = (reason: string) => patience.report(`The upload is repeated: ${reason}.`);
+  const onTrouble = (reason: string) => patience.report(`Retrying the upload: ${reason}.`);
   // A second upload would put a second hold on the file, which would outlast the task.
   const options = {
     signal: patience.signal,
@@ -141,7 +141,9 @@ async function attempt(
       for (const { file_id } of late === undefined ? Object.values(body.files ?? {}) : [])
         await client.files.release(file_id, { retry_for_ms: 0 }).catch(() => {});
       if (late === undefined)
-        say(`a task of ${circuit.name} may stay in the cluster, which has not answered its submission.`);
+        say(
+          `the cluster didn't confirm a submission, so a task for ${circuit.name} may be left behind. Check \`troika tasks\`.`,
+        );
       throw error;
     });
   const is_own = status !== "cached";
@@ -176,7 +178,7 @@ export async function runTask(settings: Settings, order: Order, signal: AbortSig
       const advice = is_witness
         ? " (To find the constraint that the witness violates, run `snarkjs wtns check`.)"
         : "";
-      throw new Error(printable(`There is no proof of ${circuit.name}: ${error}${advice}`));
+      throw new Error(printable(`Couldn't prove ${circuit.name}: ${error}${advice}`));
     }
   } finally {
     await sealed_file?.close();

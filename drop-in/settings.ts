@@ -18,7 +18,8 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 let connected: { readonly key: string; readonly client: Client } | undefined;
 
 function clientOf({ TROIKA_URL: url, TROIKA_TOKEN, TROIKA_TOKEN_FILE }: NodeJS.ProcessEnv): Client {
-  if (!url) throw new Error("Set TROIKA_URL to the address of the cluster that proves for this program.");
+  if (!url)
+    throw new Error("TROIKA_URL isn't set. Set it to the cluster's address, such as http://localhost:8080.");
   const key = JSON.stringify([url, TROIKA_TOKEN, TROIKA_TOKEN_FILE]);
   if (connected?.key !== key) {
     const token = TROIKA_TOKEN_FILE ? tokenFile(TROIKA_TOKEN_FILE) : TROIKA_TOKEN;
@@ -32,11 +33,13 @@ async function recipientOf({ TROIKA_SEAL: value = "" }: NodeJS.ProcessEnv): Prom
   if (value === "off") return undefined;
   if (value !== "")
     await import("age-encryption").catch((cause: unknown) => {
-      throw new Error("TROIKA_SEAL needs a library: run `npm install age-encryption`.", { cause });
+      throw new Error("TROIKA_SEAL requires the age-encryption package. Run `npm install age-encryption`.", {
+        cause,
+      });
     });
   if (!(await isRecipient(value)))
     throw new Error(
-      "Nothing was sent, because a proof's secret inputs would leave this process. Set TROIKA_SEAL to the pools' recipient (age1…, as `troika key` prints it), or to off if the cluster may read the inputs.",
+      `Nothing was sent, because TROIKA_SEAL isn't ${value === "" ? "set" : "a valid recipient"}. To encrypt your private inputs, set it to the pools' recipient (age1…, as printed by \`troika key\`). If the cluster may read them, set it to "off".`,
     );
   return value;
 }

@@ -59,6 +59,9 @@ export async function addCircuit(
     return JSON.parse(stdout);
   } catch (cause) {
     const { stderr = "" } = cause as { readonly stderr?: string };
-    throw new Error(/^troika: (?!warning)(.*)/m.exec(stderr)?.[1] ?? `${name} cannot be added`, { cause });
+    throw new Error(
+      /^troika: (?!warning)(.*)/m.exec(stderr)?.[1] ?? `Couldn't register ${name}: ${stderr.trim()}`,
+      { cause },
+    );
   }
 }

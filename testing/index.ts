@@ -79,7 +79,7 @@ async function until<Value>(
     if (value) return value;
     await sleep(POLL_MS);
   }
-  throw failure(`Not within ${TIMEOUT_MS / 1_000} s: ${what}`, logs);
+  throw failure(`Timed out after ${TIMEOUT_MS / 1_000} s waiting for ${what}`, logs);
 }
 
 async function leaderOf(client: Client): Promise<string | undefined> {
@@ -115,8 +115,8 @@ async function startPool(variables: Variables, logs: string[]): Promise<() => Pr
     });
   }
   try {
-    await until("the pool has started", logs, async () => {
-      if (pool.stderr.readableEnded) throw failure("The pool has ended", logs);
+    await until("the pool to start", logs, async () => {
+      if (pool.stderr.readableEnded) throw failure("The pool exited during startup", logs);
       return started;
     });
   } catch (error) {
@@ -138,7 +138,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
   let closed: Promise<void> | undefined;
   const close = (): Promise<void> => (closed ??= Promise.resolve(endPool?.()).then(stop));
   try {
-    await until("the cluster is ready", logs, () => client.ready());
+    await until("the cluster to become ready", logs, () => client.ready());
     if (pool !== false) {
       const own = { TROIKA_URL: url, TROIKA_TOKEN: token ?? "", ARTIFACTS_DIR: join(directory, "artifacts") };
       endPool = await startPool({ ...own, ...(pool === true ? {} : pool) }, logs);
@@ -153,7 +153,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
     replicas: names,
     logs,
     addCircuit: (name, files) => addCircuit({ url, token }, name, files),
-    leader: () => until("there is a leader", logs, () => leaderOf(client)),
+    leader: () => until("a leader", logs, () => leaderOf(client)),
     stop: (replica) => client.fault(replica, "stop"),
     start: (replica) => client.fault(replica, "start"),
     close,

@@ -131,7 +131,7 @@ func (e *Error) isRefusal() bool {
 type TaskError struct{ Task *Task }
 
 func (e *TaskError) Error() string {
-	return fmt.Sprintf("troika: %s: task %s: %s", e.Task.Status, e.Task.ID, cmp.Or(e.Task.Error, "it has no result"))
+	return fmt.Sprintf("troika: %s: task %s: %s", e.Task.Status, e.Task.ID, cmp.Or(e.Task.Error, "it finished without a result"))
 }
 
 // BatchError has the error of each item of a batch, and nil for those that were accepted.
@@ -298,10 +298,10 @@ func New(config Config) (*Client, error) {
 	if c.tokenFile != "" {
 		// The path is not shown, because it may be the token itself.
 		if token = readToken(c.tokenFile); token == "" {
-			return nil, errors.New("troika: TROIKA_TOKEN_FILE must name a readable file with one token and nothing else")
+			return nil, errors.New("troika: TROIKA_TOKEN_FILE must be the path of a readable file that contains only the token")
 		}
 	} else if token != "" && !tokenPattern.MatchString(token) {
-		return nil, errors.New("troika: the token has a character that HTTP does not allow")
+		return nil, errors.New("troika: the token contains an invalid character, such as a line break")
 	}
 	c.token.Store(token)
 	for _, address := range config.URLs {
@@ -310,7 +310,7 @@ func New(config Config) (*Client, error) {
 		}
 		parsed, err := url.Parse(address)
 		if err != nil || parsed.Host == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {
-			return nil, fmt.Errorf("troika: the address %q must begin with http:// or https://", address)
+			return nil, fmt.Errorf("troika: the address %q must start with http:// or https://", address)
 		}
 		if token != "" && parsed.Scheme == "http" && !isThisMachine(parsed) {
 			slog.Warn("troika: the token is sent without encryption; use an https address", "url", address)
@@ -318,7 +318,7 @@ func New(config Config) (*Client, error) {
 		c.urls = append(c.urls, address)
 	}
 	if len(c.urls) == 0 {
-		return nil, errors.New("troika: there is no address")
+		return nil, errors.New("troika: no cluster address is configured")
 	}
 	authorities, err := loadAuthorities(config.CAFile)
 	if err != nil {
@@ -355,7 +355,7 @@ func loadAuthorities(caFile string) (*x509.CertPool, error) {
 		authorities.AppendCertsFromPEM(text)
 	}
 	if text, _ := os.ReadFile(caFile); caFile != "" && !authorities.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("troika: %s must be a file with certificates in PEM format", caFile)
+		return nil, fmt.Errorf("troika: %s must be a readable PEM file of CA certificates", caFile)
 	}
 	return authorities, nil
 }
@@ -493,7 +493,7 @@ func (c *Client) Page(ctx context.Context, filter Filter) (*Page, error) {
 	// An older router ignores the name, and the caller might go on to delete the tasks of others.
 	hasOtherName := func(task *Task) bool { return task.Name == "" || task.Name != *filter.Name }
 	if filter.Name != nil && slices.ContainsFunc(page.Tasks, hasOtherName) {
-		return nil, &Error{Code: "version-unknown", Message: "the cluster runs an older release, which cannot filter tasks by name"}
+		return nil, &Error{Code: "version-unknown", Message: "filtering tasks by name requires Troika 0.6.0 or later on the cluster"}
 	}
 	return &page, nil
 }
@@ -530,18 +530,33 @@ func formatTime(instant time.Time) string {
 	return instant.UTC().Format(time.RFC3339Nano)
 }
 
-// Wait returns the completed task. It waits through outages until ctx ends, which does not end the task. The error is
-// a [*TaskError] if the task has ended without a result.
+// Wait returns the completed task. It waits through outages until ctx is done, which doesn't cancel the task. If the
+// task finishes without a result, the error is a [*TaskError]. If the deadline passes first, the error explains what
+// the task is waiting for, and wraps [context.DeadlineExceeded].
 func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
-	for {
-		task, err := c.pollOne(ctx, id, longPollTime)
+	wait, state := longPollTime, ""
+	if deadline, ok := ctx.Deadline(); ok {
+		// At least one response must arrive before the deadline, so that the error can give a reason.
+		wait = max(0, min(wait, time.Until(deadline)/2)).Truncate(time.Millisecond)
+	}
+	for ; ; wait = longPollTime {
+		var polled struct {
+			Task
+			Waiting struct{ Reason string }
+		}
+		err := c.send(ctx, pollCall(id, wait), forever, &polled)
 		switch {
+		case errors.Is(err, context.DeadlineExceeded) && state != "":
+			return nil, fmt.Errorf("troika: task %s is still %s: %w", id, state, err)
 		case err != nil:
 			return nil, err
-		case task.Status == "completed":
-			return task, nil
-		case task.hasEnded():
-			return nil, &TaskError{task}
+		case polled.Status == "completed":
+			return &polled.Task, nil
+		case polled.hasEnded():
+			return nil, &TaskError{&polled.Task}
+		}
+		if state = polled.Status; polled.Waiting.Reason != "" {
+			state += " (" + strings.TrimSuffix(polled.Waiting.Reason, ".") + ")"
 		}
 	}
 }
@@ -696,7 +711,7 @@ func arrayOf[Element any](elements []Element) any {
 func (c *Client) Call(ctx context.Context, method, path string, body, result any) (err error) {
 	request := &call{method: strings.ToUpper(method), path: path, wait: slowRouteTime, accepts: isAnyAnswer, hasUsersPath: true}
 	if _, err := url.ParseRequestURI(path); err != nil || !strings.HasPrefix(path, "/") {
-		return errors.New("troika: the path must begin with a slash, and be percent-encoded")
+		return errors.New("troika: the path must start with a slash and be percent-encoded")
 	}
 	if body != nil {
 		if request.body, err = marshalExactly("the body", body); err != nil {
@@ -927,8 +942,11 @@ func (c *Client) pollMany(ctx context.Context, request *poll) ([]*Task, error) {
 // pollOne returns the task when it has ended, or after wait.
 func (c *Client) pollOne(ctx context.Context, id string, wait time.Duration) (*Task, error) {
 	var task Task
-	get := &call{method: "GET", path: fmt.Sprint(taskPath(id), "?wait=", wait.Seconds()), wait: wait, accepts: isTask}
-	return &task, c.send(ctx, get, forever, &task)
+	return &task, c.send(ctx, pollCall(id, wait), forever, &task)
+}
+
+func pollCall(id string, wait time.Duration) *call {
+	return &call{method: "GET", path: fmt.Sprint(taskPath(id), "?wait=", wait.Seconds()), wait: wait, accepts: isTask}
 }
 
 func notFound(id string) *Task { return &Task{ID: id, Status: "not-found"} }
@@ -1230,7 +1248,7 @@ func (from source) describe() (File, error) {
 		}
 		// The cluster would refuse the file too, but only after minutes of hashing.
 		if err == nil && info.Size() > fileBytesMax {
-			message := fmt.Sprintf("a file can have at most %d bytes", fileBytesMax)
+			message := fmt.Sprintf("the file exceeds the limit of %d bytes", fileBytesMax)
 			return File{}, &Error{Code: "too-large", Message: message, Status: http.StatusRequestEntityTooLarge}
 		}
 		file, err := os.Open(from.path)
@@ -1356,7 +1374,7 @@ func (c *Client) release(ctx context.Context, ids []string, cause error) bool {
 // download reads a file range by range. The cluster's first answer supplies a size or a hash that file lacks.
 func (c *Client) download(ctx context.Context, file File, target io.Writer) error {
 	if file.ID == "" {
-		return errors.New("troika: only a file with an ID is in the cluster")
+		return errors.New("troika: the file has no ID, so it isn't stored in the cluster")
 	}
 	hash := sha256.New()
 	for offset, size := int64(0), cmp.Or(max(file.Bytes, 0), rangeBytes); offset < size; {
@@ -1376,7 +1394,7 @@ func (c *Client) download(ctx context.Context, file File, target io.Writer) erro
 		file.SHA256 = cmp.Or(file.SHA256, got.sha256())
 	}
 	if file.SHA256 != "" && !strings.EqualFold(hex.EncodeToString(hash.Sum(nil)), file.SHA256) {
-		return &Error{Code: "hash-mismatch", Message: "the downloaded bytes of file " + file.ID + " do not have its SHA-256"}
+		return &Error{Code: "hash-mismatch", Message: "the download of file " + file.ID + " has the wrong SHA-256"}
 	}
 	return nil
 }
@@ -1556,7 +1574,7 @@ func (c *Client) send(ctx context.Context, request *call, retryFor time.Duration
 // answerTo repeats a request at each address in turn, until there is a definite answer.
 func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Duration) (*answer, error) {
 	if !request.hasUsersPath && emptySegmentPattern.MatchString(request.path) {
-		return nil, &Error{Code: "invalid-request", Message: `an id or a circuit's name must not be empty, "." or ".."`}
+		return nil, &Error{Code: "invalid-request", Message: `an ID or circuit name must not be empty, "." or ".."`}
 	}
 	if request.method == "POST" {
 		var key [16]byte
@@ -1740,7 +1758,7 @@ func (c *Client) attempt(ctx context.Context, address string, request *call) (*a
 	ctx, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
 	limit := request.idleLimit()
-	errStalled := fmt.Errorf("there was no progress for %v", limit)
+	errStalled := fmt.Errorf("the connection stalled for %v", limit)
 	idle := time.AfterFunc(limit, func() { abandon(errStalled) })
 	defer idle.Stop()
 	if len(c.urls) > 1 {
@@ -1755,16 +1773,54 @@ func (c *Client) attempt(ctx context.Context, address string, request *call) (*a
 		c.http.CloseIdleConnections()
 	}
 	if untrusted := new(tls.CertificateVerificationError); errors.As(err, &untrusted) {
-		text := fmt.Sprintf("is not trusted (%v): set NODE_EXTRA_CA_CERTS to the file of its authority", untrusted.Err)
+		text := fmt.Sprintf("is not trusted (%v): %s", untrusted.Err, certificateAdvice(untrusted.Err))
 		return nil, &Error{Code: "unreachable", Message: describeFailure(address, text)}
 	}
 	// A download keeps the bytes that have arrived, and asks for the rest.
 	hasProgressed := got != nil && got.StatusCode == 206 && request.length > 0 && len(got.body) > 0
 	if err != nil && !hasProgressed {
-		text := fmt.Sprint("does not answer: ", cmp.Or(context.Cause(ctx), errors.Unwrap(err), err))
+		text := "is unreachable: " + explain(cmp.Or(context.Cause(ctx), errors.Unwrap(err), err), address)
 		return nil, &Error{Code: "unreachable", Message: describeFailure(address, text), Retryable: true}
 	}
 	return got, judge(address, request, got)
+}
+
+// explain describes a failed connection in plain words.
+func explain(err error, address string) string {
+	scheme, host, _ := strings.Cut(address, "://")
+	tryHTTPS := ""
+	if scheme == "http" {
+		tryHTTPS = ". If it uses HTTPS, use https://" + host
+	}
+	var operation *net.OpError
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "the connection was refused. Check the address, and that the server is running"
+	case errors.As(err, new(*net.DNSError)):
+		return "the DNS lookup failed. Check the host name and your network"
+	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		return "there is no route to the host. Check the address and your network"
+	case errors.As(err, &operation) && operation.Timeout():
+		return "the connection timed out. Check the address and any firewall"
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
+		return "the server doesn't use HTTPS. For a local cluster, use http://" + host
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return "the server closed the connection" + tryHTTPS
+	case strings.Contains(err.Error(), "malformed HTTP"): // net/http has no type for this error.
+		return "the server's response isn't HTTP. Check the port" + tryHTTPS
+	}
+	return err.Error()
+}
+
+func certificateAdvice(err error) string {
+	var invalid x509.CertificateInvalidError
+	switch {
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return "renew the certificate, or correct this machine's clock"
+	case errors.As(err, new(x509.HostnameError)):
+		return "use a host name that the certificate lists"
+	}
+	return "set Config.CAFile (or NODE_EXTRA_CA_CERTS, with FromEnv) to the path of the CA's certificate"
 }
 
 // judge returns nil if Troika has answered that the request has succeeded.
@@ -1774,7 +1830,7 @@ func judge(address string, request *call, got *answer) *Error {
 		if request.length == 0 || got.isRange(request) {
 			return nil
 		}
-		return &Error{Code: "unexpected-answer", Message: describeFailure(address, "does not pass the header Range on"), Status: status}
+		return &Error{Code: "unexpected-answer", Message: describeFailure(address, "ignored the byte range; check that your proxy forwards the Range header"), Status: status}
 	}
 	if problem := got.problem(); problem != nil {
 		// Other errors ask for a second too, but an election takes less.
@@ -1783,7 +1839,7 @@ func judge(address string, request *call, got *answer) *Error {
 		}
 		return problem
 	}
-	text := fmt.Sprintf("answered %d, which is not Troika's answer: %s", status, got.summary())
+	text := fmt.Sprintf("returned HTTP %d, but not from Troika (check the address and any proxy): %s", status, got.summary())
 	// Some proxies answer 404 while they have no host.
 	isRetryable := status >= 499 || slices.Contains([]int{404, 408, 429}, status)
 	failure := &Error{Code: "unexpected-answer", Message: describeFailure(address, text), Status: status, Retryable: isRetryable}
@@ -1866,7 +1922,7 @@ func (c *Client) watch(ctx context.Context, address string, abandon context.Canc
 	isAlternative := func(other string) bool { return other != address && ctx.Err() == nil && c.lives(other) }
 	for sleep(ctx, probeInterval) == nil {
 		if !c.lives(address) && slices.ContainsFunc(c.urls, isAlternative) {
-			abandon(errors.New("it is silent"))
+			abandon(errors.New("the host isn't responding"))
 		}
 	}
 }
@@ -1956,11 +2012,11 @@ func sleep(ctx context.Context, duration time.Duration) error {
 // task's attempts.
 var (
 	// ErrNoProof fails the task at once, because no machine can prove its input.
-	ErrNoProof = errors.New("the input has no proof")
+	ErrNoProof = errors.New("the input cannot be proved")
 	// ErrMachine spends no attempt, and the pool starts the program anew.
 	ErrMachine = errors.New("this machine cannot prove the task")
 	// ErrTransient spends no attempt, because the cause will pass.
-	ErrTransient = errors.New("the failure will pass")
+	ErrTransient = errors.New("temporary failure")
 )
 
 // OtherProgramError says that the prover has another program than the job's ProgramVkey names. The task spends no
@@ -1976,7 +2032,7 @@ func (e *OtherProgramError) Unwrap() error { return ErrTransient }
 
 // Job is one attempt at a task. The pool deletes the task's files when the attempt has ended.
 type Job[Input any] struct {
-	// Input is the task's input. One that does not fit the type has no proof. A number in an interface is a json.Number.
+	// Input is the task's input. One that doesn't match the type has no proof. A number in an interface is a json.Number.
 	Input  Input  `json:"-"`
 	TaskID string `json:"task_id"`
 	// InputPath is the file with the input. If that was given by its URL, it is only here.
@@ -2033,7 +2089,7 @@ func (job Job[Input]) File(name string) (string, error) {
 	path := filepath.Join(job.Files, name)
 	_, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("%w: the task has no file %s", ErrNoProof, name)
+		return "", fmt.Errorf("%w: the task has no file named %s", ErrNoProof, name)
 	}
 	return path, err
 }
@@ -2072,7 +2128,7 @@ func Serve[Input any](prove func(Job[Input]) error) error {
 		if err := lines.Decode(&job); err == io.EOF {
 			return nil
 		} else if err != nil || job.InputPath == "" {
-			return errors.New(`troika: the entry in the provers file must have "job": "{job}"`)
+			return errors.New(`troika: this prover's entry in the provers file must include "job": "{job}"`)
 		}
 		if job.Expect != nil && *job.Expect == (Expect{}) {
 			job.Expect = nil // A later pool may know further conditions.
@@ -2106,9 +2162,9 @@ func runJob[Input any](prove func(Job[Input]) error, job Job[Input]) (err error)
 		decoder.UseNumber()
 		// The decoder's own message can quote a secret value.
 		if err, mismatch := decoder.Decode(&job.Input), new(json.UnmarshalTypeError); errors.As(err, &mismatch) {
-			return fmt.Errorf("%w: its field %q does not fit the type %s", ErrNoProof, mismatch.Field, mismatch.Type)
+			return fmt.Errorf("%w: its field %q doesn't match the type %s", ErrNoProof, mismatch.Field, mismatch.Type)
 		} else if err != nil {
-			return fmt.Errorf("%w: it does not fit the type %T", ErrNoProof, job.Input)
+			return fmt.Errorf("%w: it doesn't match the type %T", ErrNoProof, job.Input)
 		}
 	}
 	return prove(job)
@@ -2171,7 +2227,7 @@ func divert(stream, target int) (*os.File, error) {
 	// Neither Dup2 nor Dup3 exists on all platforms. Dup takes the lowest free number, which is the one just closed.
 	syscall.Close(stream)
 	if taken, err := syscall.Dup(target); taken != stream {
-		return nil, cmp.Or(err, errors.New("another goroutine has opened a file at the same moment"))
+		return nil, cmp.Or(err, errors.New("another goroutine opened a file at the same time"))
 	}
 	return os.NewFile(uintptr(before), "pool"), nil
 }

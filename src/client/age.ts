@@ -20,10 +20,11 @@ export async function newIdentity(): Promise<{ readonly identity: string; readon
 /** Identities of age that cannot open a sealed task, which is always encrypted to an X25519 key. */
 const OTHER_KINDS = [
   [/^AGE-SECRET-KEY-PQ-1/, "a post-quantum key"],
-  [/^AGE-PLUGIN-/, "the identity of a plugin"],
+  [/^AGE-PLUGIN-/, "a plugin identity"],
   [/^-----BEGIN [A-Z ]*PRIVATE KEY-----/, "an SSH key"],
 ] as const;
-const X25519_ONLY = "Troika uses only X25519 keys, as `troika key` and `age-keygen` without -pq make them";
+const X25519_ONLY =
+  "Troika supports only X25519 keys. Create one with `troika key`, or with `age-keygen` without -pq";
 
 /**
  * Reads the content of a file of `troika key` or `age-keygen`, or of several that were joined.
@@ -42,14 +43,14 @@ export async function parseIdentities(
   for (const [index, spaced] of text.split(/\r\n?|\n/).entries()) {
     const line = spaced.trim();
     const [, kind] = OTHER_KINDS.find(([pattern]) => pattern.test(line)) ?? [];
-    if (kind !== undefined) skipped.push(`has ${kind} in line ${index + 1}, and ${X25519_ONLY}`);
+    if (kind !== undefined) skipped.push(`has ${kind} on line ${index + 1}, but ${X25519_ONLY}`);
     const isIgnored = in_ssh_key || kind !== undefined || line === "" || line.startsWith("#");
     if (line.startsWith("-----")) in_ssh_key = kind !== undefined;
     if (isIgnored) continue;
     const isKey = line.startsWith("AGE-SECRET-KEY-1");
     const recipient = isKey ? await identityToRecipient(line).catch(() => undefined) : undefined;
     if (recipient === undefined)
-      throw new SyntaxError(`has no secret key like AGE-SECRET-KEY-1… in line ${index + 1}`);
+      throw new SyntaxError(`has no secret key (AGE-SECRET-KEY-1…) on line ${index + 1}`);
     identities.set(recipient, line);
   }
   if (identities.size === 0) throw new SyntaxError(skipped[0] ?? "has no secret key");

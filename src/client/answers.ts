@@ -78,12 +78,12 @@ export const FILE: Expected = (response) =>
   hashOf(response) !== undefined || (isMadeUp(response) && ofType("octet-stream")(response));
 
 const PROXY_LIMIT =
-  "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB, in nginx with client_max_body_size";
+  "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB (client_max_body_size in nginx)";
 
 /** Cloudflare answers this, with the status 404, to a Worker that fetches another Worker of its account. */
 const WORKER_TO_WORKER = /^error code: 1042\s*$/;
 const USE_A_BINDING =
-  "Cloudflare's error 1042; check the address, and in a Worker of the same account give createClient a service binding as `binding`";
+  "Cloudflare error 1042. From a Worker in the same account, pass a service binding to createClient as `binding`";
 
 /** Says in one line what has answered. A page can repeat the request's headers, and the query of a login page can have a token too. */
 function described({ status, headers, type }: Response, text: string, token: string | undefined): string {
@@ -123,7 +123,7 @@ export function errorFrom(
     return new ClientError({
       code: "unexpected-answer",
       status,
-      message: `${url} answered ${status}, which is not Troika's answer: ${described(response, text, token)}`,
+      message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${described(response, text, token)}`,
       // Some proxies answer 404 while they have no host.
       retryable: (status === 404 || isTransientStatus(status)) && !WORKER_TO_WORKER.test(text),
       retry_after_ms,

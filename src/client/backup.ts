@@ -79,7 +79,7 @@ export function backupCalls(channel: Channel): Pick<ClusterCalls, "export" | "im
       }
       if (imported === undefined || text !== "") imported = await send();
       if (imported.done) return imported;
-      const message = `the export is cut off after line ${imported.lines}; a complete copy continues the import`;
+      const message = `the export is truncated after line ${imported.lines}. To resume, import a complete copy`;
       throw new ClientError({ code: "import-invalid", status: 202, message, retryable: false });
     },
   };

@@ -36,7 +36,7 @@ const ANSWER_MS = 10_000;
 /** A binding ignores the host. With `localhost`, a deployment would apply no rate limit, and would answer although it has no tokens. */
 const BINDING_URL = "https://troika";
 const UNBOUND_FETCH =
-  "`fetch` is a method without its object; pass a service binding as `binding: env.TROIKA`";
+  "`fetch` was detached from its object. To use a service binding, pass `binding: env.TROIKA`";
 
 export interface Call {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
@@ -81,7 +81,7 @@ export function addresses(options: ClientOptions): readonly string[] {
     .filter((url) => url !== "");
   if (list.length > 0) return list;
   if (options.binding !== undefined) return [BINDING_URL];
-  throw new Error("createClient needs at least one address in url or urls, or a binding");
+  throw new Error("createClient needs the cluster's address in `url` or `urls`, or a `binding`");
 }
 
 export function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
@@ -164,10 +164,10 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     }
     // The error of `fetch` would quote the password.
     if (isNodeFetch(send) && urls.some((url) => /^\w+:\/\/[^/]*@/.test(url)))
-      throw notSent("an address must not contain a user or a password");
+      throw notSent("the address must not contain a user name or password; use a token instead");
     // Such a path would reach another route, for example the list of all tasks.
     if (/^\/[^?]*\/\.{0,2}(\/|\?|$)/.test(pathOf(path)))
-      throw notSent("an id or a name is empty, or has only dots");
+      throw notSent("an ID or name is empty or consists only of dots");
     const headers = {
       ...(body === undefined ? {} : { "content-type": "application/json" }),
       ...authorization(options),
@@ -261,7 +261,12 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     }
     return (
       failure ??
-      new ClientError({ code: "unreachable", status: 0, message: "there is no address", retryable: true })
+      new ClientError({
+        code: "unreachable",
+        status: 0,
+        message: "no cluster address is configured",
+        retryable: true,
+      })
     );
   }
 

@@ -125,7 +125,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     // An older router ignores the name, and the caller might delete the tasks of the page.
     if (filter.name === undefined || page.items.every(({ name }) => name === String(filter.name)))
       return page;
-    const message = "the cluster runs an older release, which cannot filter tasks by name";
+    const message = "filtering tasks by name requires Troika 0.6.0 or later on the cluster";
     throw new ClientError({ code: "version-unknown", status: 200, message, retryable: false });
   }
 
@@ -171,7 +171,8 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       list: listTasks,
       async *listAll(filter = {}) {
         // A name that is missing by mistake must not select every task.
-        if ("name" in filter && filter.name === undefined) throw notSent("the name is undefined");
+        if ("name" in filter && filter.name === undefined)
+          throw notSent("the name filter is undefined; omit it to list tasks with any name");
         for await (const { items } of pagesOf((from) => listTasks({ ...filter, ...from }))) yield* items;
       },
       attempts: (task_id, options) => read(at`/api/v1/tasks/${task_id}/attempts`, "items", options),

@@ -2,8 +2,7 @@
 import { withDigits } from "../proofs/exact-numbers.ts";
 import { ClientError } from "./errors.ts";
 
-export function notSent(reason: string, cause?: unknown): ClientError {
-  const message = `the request was not sent: ${reason}`;
+export function notSent(message: string, cause?: unknown): ClientError {
   return new ClientError({ code: "invalid-request", status: 0, message, retryable: false, cause });
 }
 
@@ -17,7 +16,7 @@ export function encodeBody(body: unknown): string {
       JSON.stringify(body, (_, value: unknown) => (typeof value === "bigint" ? value.toString() : value)),
     );
   } catch (cause) {
-    throw notSent(`its body cannot be written as JSON (${String(cause).split("\n")[0]})`, cause);
+    throw notSent(`the request body can't be serialized as JSON (${String(cause).split("\n")[0]})`, cause);
   }
 }
 
@@ -25,6 +24,8 @@ export function checkHeaders(headers: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(headers)) {
     // The error of `fetch` would quote the token.
     if (/[^\t -~\x80-\xff]/.test(value.trim()))
-      throw notSent(`the header ${name} has a character that HTTP does not allow`);
+      throw notSent(
+        `the ${name === "authorization" ? "token" : `${name} header`} contains an invalid character, such as a line break`,
+      );
   }
 }

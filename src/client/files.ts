@@ -115,7 +115,7 @@ export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSour
 /** Gives the cluster's refusal at once. Hashing or encrypting such a file first would take minutes. */
 export function requireStorable(bytes: number): void {
   if (bytes <= FILE_BYTES_MAX) return;
-  const message = `a file can have at most ${FILE_BYTES_MAX} bytes`;
+  const message = `the file exceeds the limit of ${FILE_BYTES_MAX} bytes`;
   throw new ClientError({ code: "too-large", status: 413, message, retryable: false });
 }
 
@@ -147,7 +147,7 @@ function sizeOf({ headers }: Response, start: number): number {
 
 function checked(file: StoredFile, sha256: string): StoredFile {
   if (sha256 === file.sha256) return file;
-  const message = `the downloaded bytes of file ${file.file_id} do not have its SHA-256, and were deleted`;
+  const message = `the download of file ${file.file_id} has the wrong SHA-256, so it was deleted. Try downloading it again`;
   throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
 }
 
@@ -311,7 +311,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       try {
         while (reader !== undefined) {
           const silent = setTimeout(() => {
-            cause = new Error(`no byte came for ${stall.ms} ms`);
+            cause = new Error(`no data arrived for ${stall.ms} ms`);
             void cancel();
           }, stall.ms);
           const next = await reader.read().catch((error: unknown) => {
@@ -336,7 +336,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       failing_since ??= Date.now();
       const failing_ms = Date.now() - failing_since;
       if (failing_ms >= retry_for_ms) {
-        const message = `the download of file ${file_id} broke off after ${byteCount(done)}: ${reasonOf(cause ?? "it ended early")}`;
+        const message = `the download of file ${file_id} was interrupted after ${byteCount(done)}: ${reasonOf(cause ?? "the response ended early")}`;
         throw new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
       }
       await pause(Math.min(50 + failing_ms, 2_000), signal);

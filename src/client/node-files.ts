@@ -63,7 +63,9 @@ export function ofNode<Name extends keyof NodeModules>(name: Name): NodeModules[
 }
 
 export function needsNode(): never {
-  throw new Error("a path needs Node 20.16 or newer; elsewhere, upload a Blob and download with files.read");
+  throw new Error(
+    "file paths require Node 20.16 or later. In other runtimes, upload a Blob and download with files.read",
+  );
 }
 
 export async function sourceOf(file: OpenFile, path: string): Promise<FileSource> {
@@ -74,7 +76,8 @@ export async function sourceOf(file: OpenFile, path: string): Promise<FileSource
     const bytes = new Uint8Array(spare?.byteLength === length ? spare : new ArrayBuffer(length));
     for (let done = 0; done < bytes.length; ) {
       const { bytesRead } = await file.read(bytes, done, bytes.length - done, start + done);
-      if (bytesRead === 0) throw new Error(`${path} has become shorter while it was read`);
+      if (bytesRead === 0)
+        throw new Error(`${path} shrank while it was being read. Try again once nothing is writing to it`);
       done += bytesRead;
     }
     return bytes.buffer;

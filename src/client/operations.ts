@@ -99,7 +99,7 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
     committed,
     async handle(handler, options) {
       for await (const operation of committed(options)) await handler(operation);
-      throw new Error("the endless stream of operations has ended");
+      throw new Error("the stream of operations ended unexpectedly");
     },
   };
 }

@@ -21,7 +21,7 @@ export async function json<Body>(response: Response): Promise<Body> {
 export function bodyOf(response: Response): NonNullable<Response["body"]> {
   const { url, status, body } = response;
   if (body !== null) return body;
-  const message = `${url} answered ${status} with no body`;
+  const message = `${url} returned HTTP ${status} with no body`;
   throw new ClientError({ code: "unexpected-answer", status, message, retryable: true });
 }
 

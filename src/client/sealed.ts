@@ -64,7 +64,7 @@ function refuseSecrets(signals: PublicSignals, clear: object): void {
   try {
     checkClearSignals(signals, parseExactJson(encodeBody(clear)) as object);
   } catch (error) {
-    throw error instanceof InvalidField ? notSent(error.message) : error;
+    throw error instanceof InvalidField ? notSent(`the task was not sent: ${error.message}`) : error;
   }
 }
 
@@ -78,13 +78,16 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   const { recipient, public: names = [], result_to } = sealing;
   const input = given ?? {};
   for (const [field, key] of Object.entries({ recipient, result_to: result_to ?? recipient }))
-    if (!(await isRecipient(key))) throw notSent(`${field} is not a recipient like age1…`);
-  if (typeof input !== "object" || Array.isArray(input)) throw notSent("input is not an object");
+    if (!(await isRecipient(key)))
+      throw notSent(`${field} must be a public key (age1…), as printed by \`troika key\``);
+  if (typeof input !== "object" || Array.isArray(input)) throw notSent("input must be an object");
   const [other] =
     Object.entries(options).find(([name, value]) => !CLEAR_OPTIONS.includes(name) && value != null) ?? [];
-  if (other !== undefined) throw notSent(`a sealed task cannot have the field ${other}`);
+  if (other !== undefined)
+    throw notSent(`a sealed task can't include the field ${other}, because it would be sent unencrypted`);
   const [plain] = Object.entries(files ?? {}).find(([, file]) => typeof file?.key !== "function") ?? [];
-  if (plain !== undefined) throw notSent(`the file ${plain} is not sealed`);
+  if (plain !== undefined)
+    throw notSent(`the file ${plain} is not sealed; encrypt and upload it with sealFile()`);
   // A `return` pins the result of a Noir program, which is public. Only circuits without public inputs can have a secret of this name.
   const paths = (names.length > 0 ? [...names, "return"] : []).map(pathOf);
   const clear = publicPart(input, [...new Set(paths)]) as object;
@@ -104,7 +107,9 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
       // A parameter of Noir is public as a whole.
       if (!is_noir) refuseSecrets(signals, clear);
       else if (hides_return)
-        throw notSent('the cluster could not check the return of this Noir program: give public: ["return"]');
+        throw notSent(
+          'pass public: ["return"], so that the cluster can check the return value of this Noir program',
+        );
     });
   return {
     ...options,

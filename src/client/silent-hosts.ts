@@ -29,7 +29,7 @@ export class SilentHosts {
     const ask = async (): Promise<void> => {
       const isSilent = !(await this.#answers(url)) && !isOver && (await this.#anyAnswers(others));
       if (isOver) return;
-      if (isSilent) leave(new Error(`it was silent for ${(ASK_AFTER_MS + ANSWER_MS) / 1_000} s`));
+      if (isSilent) leave(new Error(`the host didn't respond for ${(ASK_AFTER_MS + ANSWER_MS) / 1_000} s`));
       else timer = setTimeout(ask, ASK_AFTER_MS);
     };
     let timer = setTimeout(ask, ASK_AFTER_MS);

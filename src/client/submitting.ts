@@ -22,7 +22,7 @@ export async function submitting<Answer>(
     return await send(`${path}/strict`);
   } catch (cause) {
     if (!(cause instanceof ClientError) || cause.code !== "not-found") throw cause;
-    const message = `this cluster is too old for tasks with "${field}", and has accepted nothing: upgrade it`;
+    const message = `this cluster is too old for tasks with "${field}", so nothing was submitted. Upgrade the cluster`;
     throw new ClientError({ ...cause, message, cause });
   }
 }

@@ -86,7 +86,7 @@ test("a cursor from before the export continues exactly, also in a reader that w
   const waiting = read(target, "a", "d");
   const text = readFileSync(backup, "utf8");
   const half = text.slice(0, text.lastIndexOf('{"type":"operation"'));
-  await expect(createClient({ url: target.url }).cluster.import(half)).rejects.toThrow("is cut off");
+  await expect(createClient({ url: target.url }).cluster.import(half)).rejects.toThrow("is truncated");
   const during = read(target, "a", "d");
   expect(await read(target, "start", "b")).toBe("a b");
 

@@ -27,13 +27,13 @@ test("tasks --name follows empty pages, and fails if the cluster ignores the nam
   expect((await troika("tasks", "--name", "Order 7", "--url", url)).output).toMatch(/^Order 7 +a /m);
   expect(seen[1]?.path).toContain("name=Order+7");
   await expect(troika("tasks", "--name", "Order 8", "--url", url)).rejects.toThrow(
-    "cannot filter tasks by name",
+    "by name requires Troika 0.6.0",
   );
 });
 
 test.each(["cancel", "delete"])("%s reports no success if another server answers", async (command) => {
   const { url } = await scriptedServer((response) => response.end());
   await expect(troika(command, "019b5f3a-0000-7000-8000-000000000000", "--url", url)).rejects.toThrow(
-    "answered 200, which is not Troika's answer: an empty body",
+    "HTTP 200, but not from Troika",
   );
 });

@@ -9,19 +9,19 @@ const pem = (kind: string) =>
 
 test.each([
   ["a post-quantum key", await generateHybridIdentity()],
-  ["the identity of a plugin", "AGE-PLUGIN-YUBIKEY-1QQQQQQQQQQQQQQQQQQQQQQQQ"],
+  ["a plugin identity", "AGE-PLUGIN-YUBIKEY-1QQQQQQQQQQQQQQQQQQQQQQQQ"],
   ["an SSH key", pem("OPENSSH")],
   ["an SSH key", pem("RSA")],
 ])("%s is named, and does not spoil the other keys of its file", async (kind, other) => {
   const skipped: string[] = [];
   const identities = await parseIdentities(`# keys\n${other}\n${identity}\n`, (text) => skipped.push(text));
-  const named = new RegExp(`^has ${kind} in line 2, and Troika uses only X25519 keys[^1]*$`);
+  const named = new RegExp(`^has ${kind} on line 2, but Troika supports only X25519 keys[^1]*$`);
   expect([[...identities.keys()], skipped]).toEqual([[recipient], [expect.stringMatching(named)]]);
   await expect(parseIdentities(`\n${other}`)).rejects.toThrow(named);
 });
 
 test("a line that is no key of any kind is still an error", async () => {
   await expect(parseIdentities(`${pem("RSA")}\n${identity.slice(1)}\n${identity}`)).rejects.toThrow(
-    "in line 4",
+    "on line 4",
   );
 });

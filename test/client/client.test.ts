@@ -209,7 +209,7 @@ describe("after an error, the client", () => {
   });
 
   it("cannot be created without an address", () => {
-    expect(() => createClient({ url: " , " })).toThrow("at least one address");
+    expect(() => createClient({ url: " , " })).toThrow("`url` or `urls`");
   });
 });
 

@@ -7,13 +7,8 @@ const circular: Record<string, unknown> = {};
 circular.input = circular;
 
 test.each([
-  ["a circular body", { url, fetch }, circular, /cannot be written as JSON/],
-  [
-    "a token of two lines",
-    { url, fetch, token: "secret\nsecret" },
-    {},
-    /^(?!.*secret).*header authorization/,
-  ],
+  ["a circular body", { url, fetch }, circular, /serialized as JSON/],
+  ["a token of two lines", { url, fetch, token: "secret\nsecret" }, {}, /^(?!.*secret).*token contains/],
   ["an address with a password", { url: "http://ann:secret@localhost" }, {}, /^(?!.*secret).*password/],
   ["an address without a scheme", { url: "troika:8080" }, {}, /must start with http/],
 ])("%s is an error of the caller, and is not retried", async (_, options, body, message) => {

@@ -185,9 +185,9 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
   });
 
   test.for([
-    ["anyhow", "the task has no file trace"],
-    ["context", "reading the trace: the task has no file trace"],
-    ["box", "the task has no file trace"],
+    ["anyhow", "the task has no file named trace"],
+    ["context", "reading the trace: the task has no file named trace"],
+    ["box", "the task has no file named trace"],
   ])("rust: a failure keeps its verdict on the way through another error (%s)", ([how, error]) => {
     expect(ask("rust", { do: "copy", how }, {}).answer).toEqual({ error, exit: 65 });
   });

@@ -138,7 +138,7 @@ if __name__ == "__main__":
     expect(printed).toBe(`invalid-request {'pool': '${method}'}\n`);
   });
 
-  test("a pickle has no token, and another program is told so", async () => {
+  test("tokens aren't pickled, and another program is told so", async () => {
     const printed = await python(`
 import os, pathlib, pickle
 own = troika.Client(os.environ["TROIKA_URL"], "SECRET")
@@ -149,7 +149,7 @@ print(b"SECRET" in pickled)
 pathlib.Path("tasks").write_bytes(pickled)`);
     expect(printed).toBe("False\n");
     await expect(python(`import pickle\npickle.load(open("tasks", "rb"))[0].get()`)).rejects.toThrow(
-      "a pickle has no token",
+      "tokens aren't pickled",
     );
   });
 
@@ -210,7 +210,7 @@ try:
     list(client.wait_many([idle], timeout=0.2))
 except TimeoutError as error:
     print(error)`);
-    expect(printed).toBe(`b"{'endless': 1}"\ncancelled\n1 of the tasks are not known to have ended\n`);
+    expect(printed).toBe(`b"{'endless': 1}"\ncancelled\ntimed out while still waiting for 1 of the tasks\n`);
   });
 
   test("an iterator over a wait continues after asyncio.wait_for has timed out", async () => {

@@ -57,7 +57,7 @@ test("troika key writes a file that only its user can read, and never replaces i
   const { code, text } = await setting.troika("key", setting.written("cut.key", cut));
   expect([code, text]).toEqual([
     2,
-    expect.stringMatching(/has no secret key like AGE-SECRET-KEY-1… in line 3\.$/),
+    expect.stringMatching(/has no secret key \(AGE-SECRET-KEY-1…\) on line 3\.$/),
   ]);
 });
 

@@ -59,7 +59,7 @@ test.each([null, ""])("the name %j is none", async (name) => {
 test("a sealed task has no name", async () => {
   const { recipient } = await newIdentity();
   const request = { input: { n: 5 }, name: "secret.bin" };
-  await expect(seal("block", request, { recipient })).rejects.toThrow("cannot have the field name");
+  await expect(seal("block", request, { recipient })).rejects.toThrow("can't include the field name");
   const body = await seal("block", { input: request.input }, { recipient });
   const answer = await post("block/strict", { ...body, name: request.name });
   expect(answer.warnings).toEqual(["the field name was ignored: a sealed task has none"]);

@@ -212,7 +212,7 @@ test("a right witness outlasts a pool whose key was damaged unnoticed", async ()
 
 test("a circuit that would prove something else is refused", async () => {
   await expect(groth16.fullProve({ p: 2, s: 3 }, circuitFiles("mul2").wasm, zkey)).rejects.toThrow(
-    "another wasm",
+    "a different wasm",
   );
   const bits = circuitFiles("bits");
   await expect(groth16.fullProve(CIRCUITS.bits.input, bits.wasm, bits.zkey)).rejects.toThrow("--context");

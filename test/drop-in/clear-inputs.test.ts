@@ -95,7 +95,7 @@ test("fullProve refuses a cluster that calls a private input public", async () =
     [shapes, { ...CIRCUITS.shapes.input, hidden: [SECRET, 8, 9, 10] }, [input("hidden", 4)]],
   ] as const) {
     const seen = await lyingCluster(files.zkey, lie);
-    await expect(groth16.fullProve(given, files.wasm, files.zkey)).rejects.toThrow("is no public input");
+    await expect(groth16.fullProve(given, files.wasm, files.zkey)).rejects.toThrow("isn't a public input");
     expect(seen.clear).toEqual([]);
   }
 });
@@ -122,7 +122,7 @@ test("fullProve refuses the key of another circuit, which has more public signal
 
 test("fullProve shows no values beyond a public input's length", async () => {
   const seen = await lyingCluster(mul.zkey, [input("p", 2)]);
-  await expect(groth16.fullProve({ p: [2, SECRET] }, mul.wasm, mul.zkey)).rejects.toThrow("not its length");
+  await expect(groth16.fullProve({ p: [2, SECRET] }, mul.wasm, mul.zkey)).rejects.toThrow("wrong length");
   expect(seen.clear).toEqual([]);
 });
 

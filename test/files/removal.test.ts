@@ -97,7 +97,7 @@ test("a file goes with its task, also if the client had submissions with it refu
   const { files, tasks } = as("ann");
   const upload = () => files.upload(bytesOf("secret", 10));
   await expect(
-    tasks.submit("job", { files: { secret: await upload() }, priority: "high" }),
+    tasks.submit("job", { files: { secret: await upload() }, priority: "high" as unknown }),
   ).rejects.toThrow();
   const secret = await upload();
   const { items } = await tasks.batch([{ circuit: "unknown", input: {}, files: { secret } }]);

@@ -34,7 +34,7 @@ def addresses_of(given: str | Sequence[str]) -> list[Address]:
     listed = given.split(",") if isinstance(given, str) else given
     urls = [url.strip().rstrip("/") for url in listed if url.strip()]
     if not urls or not all(_is_http_url(url) for url in urls):
-        raise ValueError(f"each address must begin with http:// or https:// and name a host: {','.join(listed)!r}")
+        raise ValueError(f"each address must start with http:// or https:// and include a host: {','.join(listed)!r}")
     return [Address(url, _proxy_for(urlsplit(url))) for url in urls]
 
 

@@ -36,7 +36,10 @@ def value_of(address: Address, answer: Answer, read: Reader, token: str | None) 
             raise Foreign
     except Foreign as foreign:
         shown = str(foreign) or _summary_of(answer, token)
-        message = f"{address.url} answered {answer.status}, which is not Troika's answer: {shown}{address.proxy_note}"
+        message = (
+            f"{address.url} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
+            f"{shown}{address.proxy_note}"
+        )
         # Some proxies answer 404 while they have no host.
         retryable = answer.status in (404, 408, 429) or answer.status >= 499
         raise Unavailable("unexpected-answer", message, answer.status, retryable) from None
@@ -90,7 +93,7 @@ def file_range(span: range) -> Reader:
         if not _is_file(answer.headers) or not answer.body:
             raise Foreign
         if len(answer.body) > len(span) or (answer.status != 206 and span.start > 0):
-            raise Foreign("the whole file, so a proxy does not pass the header Range on")
+            raise Foreign("the whole file instead of a byte range; check that your proxy forwards the Range header")
         return answer.body
 
     return read

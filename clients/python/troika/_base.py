@@ -77,7 +77,7 @@ class BaseClient:
 
     async def _call(self, method: str, path: str, body: Any, wait: float, retry_for: float | None) -> Any:
         if not re.fullmatch(r"/[!-~]*", path):
-            raise ValueError("the path must begin with a slash, and be percent-encoded")
+            raise ValueError("the path must start with a slash and be percent-encoded")
         call = Call(method.upper(), path, any_route(method.upper()), None if body is None else encode(body), wait)
         return await self._channel.send(call, None if retry_for is None else Backoff(retry_for))
 
@@ -103,7 +103,7 @@ def _unpickled(
 
 
 def _lost_token() -> str:
-    raise ValueError("a pickle has no token: create a client in this process, and use its task(task.id)")
+    raise ValueError("tokens aren't pickled: create a client in this process, and call client.task(task.id)")
 
 
 def all_accepted(results: Sequence[Accepted | Error], task_of: Callable[[Accepted], T]) -> list[T]:

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from ._addresses import Address
 from ._answers import Reader, asked_pause, value_of
+from ._connection_errors import certificate_advice, explain
 from ._credentials import authorization
 from ._errors import Error, Refused, Unavailable
 from ._exchange import Answer, Exchange, Http, NoAnswer, NotConnected, Stalled, Untrusted
@@ -196,7 +197,7 @@ class Channel:
                 if running.done():
                     return running.result()
                 if time.monotonic() >= abandon_at or (probe is not None and probe.done() and probe.result()):
-                    raise NoAnswer("it is silent")
+                    raise NoAnswer("the host isn't responding")
                 if probe is not None and probe.done():
                     probe = None
                 elif probe is None and len(self._addresses) > 1:
@@ -209,9 +210,9 @@ class Channel:
 
 def _unreachable(address: Address, cause: NoAnswer) -> Unavailable:
     if isinstance(cause, Untrusted):
-        reason = f"is not trusted ({cause}): set NODE_EXTRA_CA_CERTS to the file of its authority"
+        reason = f"is not trusted ({cause}): {certificate_advice(cause)}"
     else:
-        reason = f"does not answer: {cause}"
+        reason = f"is unreachable: {explain(cause, address.url)}"
     retryable = not isinstance(cause, Untrusted)
     error = Unavailable("unreachable", f"{address.url} {reason}{address.proxy_note}", retryable=retryable)
     error.__cause__ = cause

@@ -19,7 +19,7 @@ def token_file(path: Path) -> Callable[[], str]:
         # Editors on Windows add a byte order mark, and PowerShell writes UTF-16.
         token = path.read_bytes().translate(None, b"\x00\xef\xbb\xbf\xfe\xff").strip().decode("latin-1")
         if not TOKEN.fullmatch(token):
-            raise ValueError("it must contain one token and nothing else")
+            raise ValueError("the file must contain only the token")
         return token
 
     try:
@@ -43,7 +43,7 @@ def authorization(token: str | None) -> dict[str, str]:
     if not token:
         return {}
     if not TOKEN.fullmatch(token):
-        raise ValueError("the token has a character that HTTP does not allow")
+        raise ValueError("the token contains an invalid character, such as a line break")
     return {"Authorization": f"Bearer {token}"}
 
 
@@ -54,5 +54,5 @@ def tls_context(ca_file: str | os.PathLike[str] | None) -> ssl.SSLContext:
         try:
             context.load_verify_locations(ca_file)
         except OSError as error:
-            raise ValueError(f"{ca_file} must be a file with certificates in PEM format: {error}") from error
+            raise ValueError(f"{ca_file} must be a readable PEM file of CA certificates") from error
     return context

@@ -36,18 +36,22 @@ class Error(Exception):
 
 
 class Refused(Error):
-    """Troika has said no, and would say so again."""
+    """The request was rejected. Retrying it unchanged won't help."""
 
 
 class Unavailable(Error):
-    """There was no definite answer in time. The request may have had its effect, and it is safe to submit again."""
+    """The cluster was unreachable or temporarily unavailable, or something other than Troika responded.
+
+    The request may still have taken effect. It is safe to resubmit a task.
+    """
 
 
 class TaskFailed(Error):
     """The task has ended without a result. `code` is `failed`, `cancelled` or `expired`, and `task` has its fields."""
 
     def __init__(self, task: Mapping[str, Any]) -> None:
-        super().__init__(task["status"], f"task {task['task_id']}: {task.get('error', 'it has no result')}")
+        reason = task.get("error", "it finished without a result")
+        super().__init__(task["status"], f"task {task['task_id']}: {reason}")
         self.task = task
 
 

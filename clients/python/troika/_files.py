@@ -37,7 +37,7 @@ def _read_range(source: Source, start: int, count: int) -> bytes:
 def _require_storable(source: Source) -> None:
     """Gives the cluster's refusal at once. Hashing such a file first would take minutes."""
     if (len(source) if isinstance(source, bytes) else os.path.getsize(source)) > FILE_BYTES_MAX:
-        raise Refused("too-large", f"a file can have at most {FILE_BYTES_MAX} bytes", 413)
+        raise Refused("too-large", f"the file exceeds the limit of {FILE_BYTES_MAX} bytes", 413)
 
 
 class Files:
@@ -143,4 +143,4 @@ class Files:
             await self._runtime.offload(write, chunk)
             size += len(chunk)
         if digest.hexdigest() != file["sha256"]:
-            raise Error("hash-mismatch", f"the downloaded bytes of file {file['file_id']} do not have its SHA-256")
+            raise Error("hash-mismatch", f"the download of file {file['file_id']} has the wrong SHA-256")

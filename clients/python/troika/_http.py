@@ -20,7 +20,7 @@ try:
     import httpx2
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError(
-        "Troika's client needs the package httpx2, which is not installed with a copied folder or PYTHONPATH. "
+        "Troika's client requires the httpx2 package, which isn't installed. "
         'Run: pip install "httpx2>=2.14,<3"',
         name=error.name,
     ) from error
@@ -235,7 +235,7 @@ def _translated_errors() -> Iterator[None]:
     try:
         yield
     except (httpx2.ReadTimeout, httpx2.WriteTimeout) as error:
-        raise Stalled("the connection has stalled") from error
+        raise Stalled("the connection stalled") from error
     except (httpx2.RequestError, OSError) as error:
         cause: BaseException | None = error
         while cause is not None:

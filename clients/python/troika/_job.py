@@ -122,7 +122,7 @@ class Job:
     def file(self, name: str) -> Path:
         """A file of the task, or the result of its parent with this name. A task that lacks it has no proof."""
         if not (self.files / name).exists():
-            raise NoProof(f"the task has no file {name}")
+            raise NoProof(f"the task has no file named {name}")
         return self.files / name
 
     def progress(self, share: float) -> None:
@@ -215,7 +215,7 @@ def _job_of(line: bytes) -> Job:
             **{name: Path(given[name]) for name in ("files", "output", "proof", "public")},
         )
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise SystemExit('the entry in the provers file must have "job": "{job}"') from None
+        raise SystemExit('this prover's entry in the provers file must include "job": "{job}"') from None
 
 
 def _answer(prove: Callable[[Job], object], job: Job, loop: _Loop) -> dict[str, object]:
@@ -225,7 +225,7 @@ def _answer(prove: Callable[[Job], object], job: Job, loop: _Loop) -> dict[str, 
     except (KeyboardInterrupt, SystemExit):
         raise
     except NoProof as error:
-        return {"error": _message(error) or "the input has no proof", "exit": _NO_PROOF}
+        return {"error": _message(error) or "the input cannot be proved", "exit": _NO_PROOF}
     except OtherProgram as error:
         return {"error": str(error), "exit": 75, "program_vkey": error.own_key}
     # The panic of a library in Rust is no Exception.

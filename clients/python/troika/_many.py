@@ -57,7 +57,7 @@ class ManyWaits:
 
     def __init__(self, channel: Channel, tasks: Iterable[TaskLike], timeout: float | None, forever: bool) -> None:
         if isinstance(tasks, TaskLike):
-            raise TypeError("wait_many needs a list of tasks or ids")
+            raise TypeError("wait_many needs a list of tasks or task IDs")
         self._channel, self._runtime = channel, channel.runtime
         self._deadline, self._forever = deadline_after(timeout), forever
         self._abandon_at = self._deadline + grace_of(timeout)
@@ -122,7 +122,7 @@ class ManyWaits:
         if self._unchecked is None:
             self.suspend()
             self._unchecked = list(self._awaited)
-        message = f"{len(self._awaited)} of the tasks are not known to have ended"
+        message = f"timed out while still waiting for {len(self._awaited)} of the tasks"
         task_ids = self._unchecked[: self._ids_max()]
         if not task_ids or time.monotonic() >= self._abandon_at:
             raise TimeoutError(message)

@@ -67,13 +67,13 @@ def id_of(task: TaskLike) -> str:
         return str(task)
     if isinstance(task, HasId):
         return task.id
-    raise TypeError(f"a task or its id is needed, not {type(task).__name__}")
+    raise TypeError(f"expected a task or a task ID, not {type(task).__name__}")
 
 
 def segment_of(name: str) -> str:
     """Encodes an id or a name for a path. The refused ones would lead to another route."""
     if name in ("", ".", ".."):
-        raise ValueError(f"{name!r} cannot be an id or a name")
+        raise ValueError(f"{name!r} is not a valid ID or name")
     return quote(name, safe="")
 
 

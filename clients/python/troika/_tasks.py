@@ -66,7 +66,7 @@ def query_of(filters: Mapping[str, Any]) -> dict[str, str]:
     query: dict[str, str] = {}
     for name, value in filters.items():
         if name not in Filters.__annotations__:
-            raise TypeError(f"there is no filter {name}; there are {', '.join(Filters.__annotations__)}")
+            raise TypeError(f"there is no filter {name}; the filters are {', '.join(Filters.__annotations__)}")
         if value is None:
             raise TypeError(f"the filter {name} is None; leave it out to list tasks with any {name}")
         if isinstance(value, datetime):
@@ -102,7 +102,7 @@ class Tasks:
             except Unavailable as error:
                 if not error.retryable:
                     raise
-                raise TimeoutError(f"task {task_id} could not be read in time: {error}") from error
+                raise TimeoutError(f"timed out while reading task {task_id}: {error}") from error
             if task["status"] == "completed":
                 return task
             if task["status"] in FAILED_STATUSES:
@@ -135,7 +135,7 @@ class Tasks:
         path = f"/api/v1/tasks?{urlencode(parameters, quote_via=quote)}"
         answer = await self._channel.send(Call("GET", path, _read_page))
         if "name" in query and any(task.get("name") != query["name"] for task in answer["items"]):
-            raise Refused("version-unknown", "the cluster runs an older release, which cannot filter tasks by name")
+            raise Refused("version-unknown", "filtering tasks by name requires Troika 0.6.0 or later on the cluster")
         return Page(answer["items"], answer.get("next_cursor"))
 
 

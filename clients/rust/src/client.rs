@@ -5,6 +5,7 @@ mod answer;
 mod calldata;
 mod channel;
 mod config;
+mod connection_errors;
 mod error;
 mod files;
 mod list;
@@ -297,9 +298,9 @@ fn task_path(task_id: &str, rest: &str) -> String {
 }
 
 fn any_call(method: &str, path: &str, body: &(impl Serialize + ?Sized)) -> Result<Call, Error> {
-    let method = method.to_uppercase().parse().map_err(|_| Error::Config(format!("{method} is no method of HTTP")))?;
+    let method = method.to_uppercase().parse().map_err(|_| Error::Config(format!("{method} is not an HTTP method")))?;
     if !path.starts_with('/') {
-        return Err(Error::Config("the path must begin with a slash".into()));
+        return Err(Error::Config("the path must start with a slash".into()));
     }
     let body = Some(serde_json::to_vec(body)?).filter(|text| text != b"null").unwrap_or_default();
     Ok(Call { method, wait: SLOW_ROUTE_TIME, ..Call::post(path.into(), body, Expected::Anything) })

@@ -154,7 +154,9 @@ impl<Input> Job<Input> {
     /// A file of the task, or the result of its parent with this name. A task that lacks it has no proof.
     pub fn file(&self, name: &str) -> Result<PathBuf, Failure> {
         let path = self.line.files.join(name);
-        path.try_exists()?.then_some(path).ok_or_else(|| Failure::no_proof(format!("the task has no file {name}")))
+        path.try_exists()?
+            .then_some(path)
+            .ok_or_else(|| Failure::no_proof(format!("the task has no file named {name}")))
     }
 
     /// The folder with all files of the task and the results of its parents, by name.
@@ -165,7 +167,7 @@ impl<Input> Job<Input> {
     /// A file of the circuit, such as its proving key.
     pub fn artifact(&self, name: &str) -> Result<&Path, Failure> {
         let path = self.line.artifacts.get(name).map(PathBuf::as_path);
-        path.ok_or_else(|| format!("the circuit has no file {name}").into())
+        path.ok_or_else(|| format!("the circuit has no file named {name}").into())
     }
 
     /// Where to write the result of an external circuit, as a file or a folder.
@@ -329,13 +331,13 @@ impl Error for Verdict {}
 /// that only [`Failure::no_proof`] fails a task at once.
 pub fn check_exit(status: io::Result<ExitStatus>) -> Result<(), Failure> {
     // A shell gives this code to a program that it cannot start, and the pool blames the machine for it.
-    let status = status.map_err(|error| Failure::new(format!("a child process did not run: {error}"), 127))?;
+    let status = status.map_err(|error| Failure::new(format!("a child process failed to start: {error}"), 127))?;
     if status.success() {
         return Ok(());
     }
     // Another program may mean something else by 65, which would fail the task for good.
     let exit = status.signal().map(|signal| -signal).or(status.code().filter(|&code| code != NO_PROOF));
-    Err(Failure::new(format!("a child process ended with {status}"), exit.unwrap_or(1)))
+    Err(Failure::new(format!("a child process failed with {status}"), exit.unwrap_or(1)))
 }
 
 /// Calls `prove` for each task, until the pool closes stdin. The function writes its result to the paths of the [`Job`].
@@ -358,7 +360,7 @@ where
     let home = env::current_dir().unwrap_or_default();
     for text in BufReader::new(jobs).lines() {
         let line: Line = serde_json::from_str(&text?)
-            .map_err(|_| io::Error::other(r#"the entry in the provers file must have "job": "{job}""#))?;
+            .map_err(|_| io::Error::other(r#"this prover's entry in the provers file must include "job": "{job}""#))?;
         let attempt = AssertUnwindSafe(|| {
             let input = read_input(&line.input)?;
             prove(Job { input, line })
@@ -382,7 +384,7 @@ fn read_input<Input: DeserializeOwned>(path: &Path) -> Result<Input, Failure> {
         // serde quotes the value before these words, and it may be a secret.
         let message = error.to_string();
         let reason = message.rfind("expected ").map_or(&*message, |start| &message[start..]);
-        Failure::no_proof(format!("the input does not fit the prover: {reason}"))
+        Failure::no_proof(format!("the input doesn't match the prover's input type: {reason}"))
     })
 }
 

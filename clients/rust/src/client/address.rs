@@ -16,6 +16,7 @@ use tokio::sync::{watch, Notify};
 use tokio::time::{timeout, Instant};
 
 use super::answer::{Answer, Expected};
+use super::connection_errors::{certificate_advice, explain};
 use super::Problem;
 
 /// The router answers within five seconds, plus the time of a long poll.
@@ -63,7 +64,7 @@ impl Call {
     pub fn check_path(&self) -> Result<(), Problem> {
         let mut segments = self.path.split('?').next().unwrap_or_default().split('/').skip(1);
         if self.expected != Expected::Anything && segments.any(|segment| matches!(segment, "" | "." | "..")) {
-            let message = r#"an id or a circuit's name must not be empty, "." or "..""#.into();
+            let message = r#"an ID or circuit name must not be empty, "." or "..""#.into();
             return Err(Problem::new("invalid-request", message, 0, false));
         }
         Ok(())
@@ -126,14 +127,22 @@ impl Address {
             if call.range.is_empty() || call.is_range(&answer) {
                 return Ok(answer);
             }
-            return Err(self.failure("unexpected-answer", "does not pass the header Range on", status, false));
+            return Err(self.failure(
+                "unexpected-answer",
+                "ignored the byte range; check that your proxy forwards the Range header",
+                status,
+                false,
+            ));
         }
         if let Some(problem) = answer.problem() {
             // Other errors ask for a second too, but an election takes less.
             let counts = matches!(&*problem.code, "overloaded" | "rate-limited");
             return Err(Failure { problem, retry_after: if counts { answer.retry_after() } else { Duration::ZERO } });
         }
-        let text = format!("answered {status}, which is not Troika's answer: {}", answer.summary(token));
+        let text = format!(
+            "returned HTTP {status}, but not from Troika (check the address and any proxy): {}",
+            answer.summary(token)
+        );
         // Some proxies answer 404 while they have no host.
         let mut failure = self.failure("unexpected-answer", &text, status, matches!(status, 404 | 408 | 429 | 499..));
         // Cloudflare's pages for 502 and 504 ask for minutes, however short the outage is.
@@ -160,14 +169,14 @@ impl Address {
     }
 
     pub fn unreachable(&self, reason: &str) -> Failure {
-        self.failure("unreachable", &format!("does not answer: {reason}"), 0, true)
+        self.failure("unreachable", &format!("is unreachable: {reason}"), 0, true)
     }
 
     async fn exchange(&self, call: &Call, token: Option<&str>, key: &str) -> Result<Answer, Failure> {
         let (limit, progress) = (call.idle_limit(), Arc::new(Notify::new()));
         let stalled = || {
             call.stalls.fetch_add(1, Ordering::Relaxed);
-            self.unreachable(&format!("there was no progress for {limit:?}"))
+            self.unreachable(&format!("the connection stalled for {limit:?}"))
         };
         let mut response = tokio::select! {
             response = self.request(call, token, key, &progress).send() => {
@@ -225,13 +234,9 @@ impl Address {
         let reason = std::iter::successors(Some(error), |cause| cause.source()).last().unwrap_or(error).to_string();
         // The error of rustls is inside an `io::Error`, which does not give it as its source.
         if !reason.starts_with("invalid peer certificate") {
-            return self.unreachable(&reason);
+            return self.unreachable(&explain(error, &self.url).unwrap_or(reason));
         }
-        let advice = if reason.contains("CaUsedAsEndEntity") {
-            "its certificate must not be an authority itself; issue it from one that is in NODE_EXTRA_CA_CERTS"
-        } else {
-            "set NODE_EXTRA_CA_CERTS to the file of its authority"
-        };
+        let advice = certificate_advice(&reason);
         self.failure("unreachable", &format!("is not trusted ({reason}): {advice}"), 0, false)
     }
 

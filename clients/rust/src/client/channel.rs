@@ -73,7 +73,7 @@ impl Channel {
             let (address, token) = (&self.addresses[index], self.token.current());
             let outcome = tokio::select! {
                 outcome = address.attempt(call, token.as_deref(), key) => outcome,
-                () = self.silence(address) => Err(address.unreachable("it is silent")),
+                () = self.silence(address) => Err(address.unreachable("the host isn't responding")),
             };
             let failure = match outcome {
                 Err(failure) if !failure.problem.is_refusal() => failure,

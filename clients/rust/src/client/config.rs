@@ -59,7 +59,7 @@ impl Config {
         let tls = self.tls()?;
         let addresses = urls.map(|url| self.address(url, &tls)).collect::<Result<Vec<_>, _>>()?;
         if addresses.is_empty() {
-            return Err(Error::Config("there is no address".into()));
+            return Err(Error::Config("no cluster address is configured".into()));
         }
         Ok(addresses)
     }
@@ -67,7 +67,7 @@ impl Config {
     fn address(&self, url: &str, tls: &rustls::ClientConfig) -> Result<Address, Error> {
         let parsed = reqwest::Url::parse(url).ok().filter(|parsed| matches!(parsed.scheme(), "http" | "https"));
         let parsed =
-            parsed.ok_or_else(|| Error::Config(format!("the address {url} must begin with http:// or https://")))?;
+            parsed.ok_or_else(|| Error::Config(format!("the address {url} must start with http:// or https://")))?;
         let is_local = is_this_machine(parsed.host_str().unwrap_or_default());
         if parsed.scheme() == "http" && !is_local && (self.token.is_some() || self.token_file.is_some()) {
             log::warn!("the token is sent to {url} without encryption; use an https address");
@@ -90,7 +90,7 @@ impl Config {
             let text = fs::read(path).unwrap_or_default();
             if roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text).flatten()).0 == 0 {
                 return Err(Error::Config(format!(
-                    "{} must be a file with certificates in PEM format",
+                    "{} must be a readable PEM file of CA certificates",
                     path.display()
                 )));
             }
@@ -132,11 +132,11 @@ impl Token {
         let token = match (&config.token_file, &config.token) {
             // The path is not shown, because it may be the token itself.
             (Some(path), _) => Some(read(path).ok_or_else(|| {
-                unusable("TROIKA_TOKEN_FILE must name a readable file with one token and nothing else")
+                unusable("TROIKA_TOKEN_FILE must be the path of a readable file that contains only the token")
             })?),
             (None, Some(token)) => Some(
                 checked(token.as_bytes())
-                    .ok_or_else(|| unusable("the token has a character that HTTP does not allow"))?,
+                    .ok_or_else(|| unusable("the token contains an invalid character, such as a line break"))?,
             ),
             (None, None) => None,
         };

@@ -111,7 +111,7 @@ impl fmt::Display for Error {
         match self {
             Self::Refused(problem) | Self::Unavailable(problem) => problem.fmt(formatter),
             Self::TaskFailed(task) => {
-                let reason = task.error.as_deref().unwrap_or("it has no result");
+                let reason = task.error.as_deref().unwrap_or("it finished without a result");
                 write!(formatter, "{}: task {}: {reason}", task.status, task.id)
             }
             Self::Io(error) => error.fmt(formatter),

@@ -147,7 +147,10 @@ struct Download<'a> {
 
 impl<'a> Download<'a> {
     fn new(channel: &'a Channel, file: &'a File) -> Result<Self, Error> {
-        let id = file.id.as_deref().ok_or_else(|| Error::Config("only a file with an id is in the cluster".into()))?;
+        let id = file
+            .id
+            .as_deref()
+            .ok_or_else(|| Error::Config("the file has no ID, so it isn't stored in the cluster".into()))?;
         let size = Some(file.bytes).filter(|&bytes| bytes > 0);
         let sha256 = Some(file.sha256.clone()).filter(|hash| !hash.is_empty());
         Ok(Self { channel, id, size, sha256, offset: 0, hash: Context::new(&SHA256) })
@@ -180,7 +183,7 @@ impl<'a> Download<'a> {
         if self.sha256.as_ref().is_none_or(|expected| expected.eq_ignore_ascii_case(&found)) {
             return Ok(());
         }
-        let message = format!("the downloaded bytes of file {} do not have its SHA-256", self.id);
+        let message = format!("the download of file {} has the wrong SHA-256", self.id);
         Err(Problem::new("hash-mismatch", message, 0, false))
     }
 }

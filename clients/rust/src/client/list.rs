@@ -114,7 +114,7 @@ impl Channel {
         let page: Page = self.json(&Call::get(format!("/api/v1/tasks?{}", query.join("&")), Expected::Page)).await?;
         // An older router ignores the name, and the caller might go on to delete the tasks of others.
         if parameters.get("name").is_some_and(|name| page.tasks.iter().any(|task| task.name.as_ref() != Some(name))) {
-            let message = "the cluster runs an older release, which cannot filter tasks by name".into();
+            let message = "filtering tasks by name requires Troika 0.6.0 or later on the cluster".into();
             return Err(Problem::new("version-unknown", message, 0, false).into());
         }
         Ok(page)

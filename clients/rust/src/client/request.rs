@@ -140,7 +140,11 @@ impl Request {
 
     pub(super) fn encode(mut self) -> serde_json::Result<Vec<u8>> {
         for (name, extension) in self.extensions {
-            let missing = || serde::ser::Error::custom(format!("the task has no file {name} to give an extension"));
+            let missing = || {
+                serde::ser::Error::custom(format!(
+                    "the task has no file named {name}; add it before setting its extension"
+                ))
+            };
             self.files.get_mut(&name).ok_or_else(missing)?.extension = Some(extension);
         }
         for (field, is_empty, raw) in [

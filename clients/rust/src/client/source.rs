@@ -30,7 +30,7 @@ impl Source {
             Self::Path(path) => {
                 // The cluster would refuse the file too, but only after minutes of hashing.
                 if reading(&path, |file| file.metadata()).await?.len() > FILE_BYTES_MAX {
-                    let message = format!("a file can have at most {FILE_BYTES_MAX} bytes");
+                    let message = format!("the file exceeds the limit of {FILE_BYTES_MAX} bytes");
                     return Err(Error::Refused(Problem::new("too-large", message, 413, false)));
                 }
                 let hash_all = |mut file: fs::File| {
