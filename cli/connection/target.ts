@@ -70,6 +70,7 @@ export function clientOptions(target: Target, retry_for_ms?: number): ClientOpti
       if (init?.method === "POST") await printWarnings(response);
       target.onAnswer?.(new URL(address), response);
     }),
+    onWarning: warnOnce,
     ...(token === undefined ? {} : { token: () => currentToken() ?? token }),
     ...(retry_for_ms === undefined ? {} : { retry_for_ms }),
   };
