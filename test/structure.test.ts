@@ -73,7 +73,7 @@ const CLI_LAYERS = [
   ["backup", "deploy", "local-cluster"],
   ["hosts", "circuits"],
   ["install", "submit"],
-  ["smoke"],
+  ["smoke", "reload"],
   ["commands"],
   ["program.ts"],
   ["main.ts"],

@@ -3,15 +3,16 @@ import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { type ClusterChoice, PORT_MAX, replicaCount, wholeNumber } from "../connection/flags.ts";
 import { DEFAULT_PORT } from "../local-cluster/layout.ts";
-import type { StartOptions } from "../local-cluster/start.ts";
+import type { Reloader, StartOptions } from "../local-cluster/start.ts";
 import { ROOT, stateRootOf } from "../system/directories.ts";
-import { createTerminal } from "../terminal/terminal.ts";
+import { createTerminal, type Terminal } from "../terminal/terminal.ts";
 import { replicaName, setFault } from "./fault.ts";
 
 interface StartFlags
   extends ClusterChoice,
     Pick<StartOptions, "port" | "https" | "fresh" | "pool" | "apart"> {
   readonly threads: number | undefined;
+  readonly watch?: readonly string[];
 }
 
 const THREADS_MAX = 256;
@@ -38,16 +39,36 @@ function withStartFlags(command: Command): Command {
     .option("--state <dir>", "directory for state and logs (default: .troika)");
 }
 
+async function reloaderFor({ watch, pool }: StartFlags, terminal: Terminal): Promise<Reloader | undefined> {
+  if (watch === undefined) return undefined;
+  if (!pool)
+    throw new UsageProblem(
+      "--watch restarts its own pool for each build, so it can't be used with --no-pool. To use your own provers, set PROVERS_FILE.",
+    );
+  // Checking a build queries the local cluster, but the user's token belongs to a different one.
+  delete process.env.TROIKA_TOKEN;
+  delete process.env.TROIKA_TOKEN_FILE;
+  const { parseWatched } = await import("../reload/watched-circuit.ts");
+  const { BuildWatcher } = await import("../reload/build-watcher.ts");
+  return new BuildWatcher(parseWatched(watch), terminal);
+}
+
 async function startCluster(flags: StartFlags, demo: boolean): Promise<void> {
   const terminal = createTerminal(Date.now());
   const { replicas = 3 } = flags;
+  const reloader = await reloaderFor(flags, terminal);
   const { start } = await import("../local-cluster/start.ts");
-  await start({ ...flags, root: ROOT, stateRoot: stateRootOf(flags), replicas, demo }, terminal);
+  await start({ ...flags, root: ROOT, stateRoot: stateRootOf(flags), replicas, demo, reloader }, terminal);
 }
 
 export function startCommand(command: Command): void {
   withStartFlags(command)
     .argument("[replica]", "start only this replica, which was stopped in a running cluster", replicaName)
+    .option(
+      "--watch <[name=]zkey>",
+      "serve each new build of this circom circuit under the same name, with temporary state; repeatable",
+      (value: string, earlier: readonly string[] = []) => [...earlier, value],
+    )
     .option("--json", "with a replica: print JSON")
     .action((replica: string | undefined, flags: StartFlags & { readonly json: boolean }) => {
       if (replica === undefined) {

@@ -32,6 +32,8 @@ export interface LayoutOptions {
   readonly https: boolean;
   /** Each replica has a process of its own, and storage that one process for all could not read. */
   readonly apart?: boolean;
+  /** Selects the directory of `start --watch`, whose state is disposable. */
+  readonly temporary?: boolean;
 }
 
 export function clusterIdOf(replicas: ReplicaCount): string {
@@ -39,7 +41,8 @@ export function clusterIdOf(replicas: ReplicaCount): string {
 }
 
 export function layoutOf(options: LayoutOptions): Layout {
-  const directory = join(options.stateRoot, `${options.replicas}${options.apart === true ? "-apart" : ""}`);
+  const suffix = options.temporary ? "-watch" : options.apart ? "-apart" : "";
+  const directory = join(options.stateRoot, `${options.replicas}${suffix}`);
   return {
     replicas: options.replicas,
     clusterId: clusterIdOf(options.replicas),

@@ -20,6 +20,8 @@ export interface LocalPoolOptions {
   readonly threads: number | undefined;
   /** With https, the pool trusts this certificate. */
   readonly certificateFile?: string;
+  /** A directory that replaces the usual download cache and spool. */
+  readonly scratch?: string;
   readonly say: (line: string) => void;
 }
 
@@ -29,6 +31,7 @@ export function startPool({
   logs,
   threads,
   certificateFile,
+  scratch,
   say,
 }: LocalPoolOptions): KeptRunning {
   return keepRunning({
@@ -49,6 +52,7 @@ export function startPool({
         DRAIN_MS: String(DRAIN_MS),
         METRICS_PORT: String(layout.routerPort + METRICS_PORT_OFFSET),
         METRICS_HOST: HOST,
+        ...(scratch === undefined ? {} : { ARTIFACTS_DIR: scratch, SPOOL_DIR: resolve(scratch, "spool") }),
         ...(certificateFile === undefined ? {} : { NODE_EXTRA_CA_CERTS: certificateFile }),
       },
       nice: NICE,

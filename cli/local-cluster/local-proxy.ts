@@ -29,10 +29,16 @@ import { reserveRoom } from "./store-room.ts";
 
 export interface LocalProxy {
   readonly port: number;
+  /** Sends later requests to a runtime that has replaced the original one. */
+  retarget(upstream: Upstream): void;
   close(): Promise<void>;
 }
 
+export type Upstream = Pick<LocalProxyOptions, "runtimePorts" | "held">;
+
 export interface LocalProxyOptions {
+  /** Each request waits for this before it is forwarded. */
+  readonly gate?: (() => Promise<void>) | undefined;
   /** The port belongs to this replica, or to the router if absent. */
   readonly replica?: string;
   /** Directory with the files of registered circuits that this port serves. */
@@ -95,7 +101,8 @@ function answerProblem(incoming: IncomingMessage, outgoing: ServerResponse, fail
 
 /** Listens, and resolves when it does. */
 export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalProxy> {
-  const { replica, runtimePorts, secret, tls } = options;
+  const { replica, secret, tls, gate } = options;
+  let { runtimePorts, held } = options;
   const agent = new Agent({ keepAlive: true });
   const sockets = new Set<Duplex>();
   let current = 0;
@@ -115,7 +122,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
   const passOn = (incoming: IncomingMessage, outgoing: ServerResponse, attempt = 1): void => {
     const target = passedOn(incoming);
     const isRead = target.method === "GET" || target.method === "HEAD";
-    const ticket = options.held?.hold(incoming, outgoing);
+    const ticket = held?.hold(incoming, outgoing);
     const withoutBody = ticket && { "content-length": "0", [HELD_PART_HEADER]: ticket };
     const upstream = request({ agent, ...target, headers: { ...target.headers, ...withoutBody } });
     let sent = false;
@@ -182,17 +189,38 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     }
   };
 
+  /** Delays a listener until the gate opens, and drops the request if its client has given up by then. */
+  function gated<Rest extends unknown[]>(
+    listener: (incoming: IncomingMessage, ...rest: Rest) => void,
+  ): typeof listener {
+    if (gate === undefined) return listener;
+    return (incoming, ...rest) => {
+      const { socket } = incoming;
+      // The server stops tracking a connection as soon as it asks for an upgrade.
+      const drop = (): void => void socket.destroy();
+      sockets.add(socket.on("error", drop));
+      void gate().then(() => {
+        if (socket.destroyed) return void sockets.delete(socket);
+        sockets.delete(socket.off("error", drop));
+        listener(incoming, ...rest);
+      });
+    };
+  }
+
   const server =
     tls === undefined
-      ? createServer(handle)
-      : createTlsServer({ key: tls.key, cert: tls.certificate }, handle);
-  server.on("upgrade", upgrade);
+      ? createServer(gated(handle))
+      : createTlsServer({ key: tls.key, cert: tls.certificate }, gated(handle));
+  server.on("upgrade", gated(upgrade));
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
     server.listen(options.port, HOST, resolve);
   });
   return {
     port: (server.address() as AddressInfo).port,
+    retarget(upstream) {
+      ({ runtimePorts, held } = upstream);
+    },
     close: () =>
       new Promise((resolve) => {
         agent.destroy();

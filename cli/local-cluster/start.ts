@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
@@ -20,18 +20,34 @@ import { shellWord } from "../terminal/output.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 import { type CertificateFiles, ensureCertificate } from "./certificate.ts";
 import { requireFreePorts } from "./free-ports.ts";
-import { type Layout, type LayoutOptions, layoutOf, memberUrl, routerUrl } from "./layout.ts";
+import { HOST, type Layout, type LayoutOptions, layoutOf, memberUrl, routerUrl } from "./layout.ts";
 import { localFilesDirectory } from "./local-files.ts";
 import { startPool } from "./local-pool.ts";
-import { type LocalProxy, openLocalProxy } from "./local-proxy.ts";
+import { type LocalProxy, openLocalProxy, type Upstream } from "./local-proxy.ts";
 import { type Logs, openLogs } from "./logs.ts";
 import { startRuntime } from "./runtime.ts";
 import { showSample } from "./sample.ts";
 import { startSeparateProcesses } from "./separate-processes.ts";
-import { emptyState, openState, requireDirectory } from "./state.ts";
+import { emptyData, emptyState, openState, requireDirectory } from "./state.ts";
 import { tryNext } from "./try-next.ts";
 
-export interface StartOptions extends LayoutOptions {
+export interface RestartableCluster {
+  readonly layout: Layout;
+  /** An address of the router at which requests don't wait for `upToDate`. */
+  readonly url: string;
+  /** Restarts the cluster and its pool with empty state, and resolves once the cluster is ready. */
+  restart(): Promise<void>;
+}
+
+/** Decides when a cluster with temporary state restarts. */
+export interface Reloader {
+  /** Resolves once no reload is due or in progress. Clients' requests wait for it. */
+  readonly upToDate: () => Promise<void>;
+  run(cluster: RestartableCluster, stopped: AbortSignal): Promise<never>;
+}
+
+export interface StartOptions extends Omit<LayoutOptions, "temporary"> {
+  readonly reloader?: Reloader | undefined;
   /** Root directory of the project. */
   readonly root: string;
   readonly fresh: boolean;
@@ -60,8 +76,7 @@ async function isReady(url: string): Promise<boolean> {
   return answer.ready === true;
 }
 
-async function untilReady(layout: Layout, logs: Logs, stopped: AbortSignal): Promise<void> {
-  const url = routerUrl(layout);
+async function untilReady(url: string, layout: Layout, logs: Logs, stopped: AbortSignal): Promise<void> {
   const asked = Date.now();
   while (!(await isReady(url))) {
     stopped.throwIfAborted();
@@ -84,21 +99,31 @@ async function untilReady(layout: Layout, logs: Logs, stopped: AbortSignal): Pro
 interface Parts {
   lock?: Lock;
   logs?: Logs;
-  store?: DiskStore;
+  /** Set if the state is deleted on exit. */
+  temporary?: Layout;
+  store?: DiskStore | undefined;
   runtime?: Pick<KeptRunning, "end" | "kill">;
   readonly ports: LocalProxy[];
   pool?: KeptRunning;
 }
 
+/** Keeps the logs, and the certificate that a running application may already trust. */
+function discardState(layout: Layout): void {
+  emptyData(layout);
+  rmSync(localFilesDirectory(layout.directory), { recursive: true, force: true });
+}
+
 async function endParts(parts: Parts, terminal: Terminal): Promise<void> {
   if (parts.pool !== undefined) {
-    terminal.step("stopping", "waiting for the pool to finish its proofs");
+    if (parts.temporary) parts.pool.kill();
+    else terminal.step("stopping", "waiting for the pool to finish its proofs");
     await parts.pool.end();
   }
   await Promise.all(parts.ports.map((port) => port.close()));
   await parts.runtime?.end();
   await parts.store?.close();
   parts.logs?.flush();
+  if (parts.temporary) discardState(parts.temporary);
   parts.lock?.release();
 }
 
@@ -112,7 +137,8 @@ async function run(
   parts: Parts,
   stopped: AbortSignal,
 ): Promise<void> {
-  const layout = layoutOf(options);
+  const { reloader } = options;
+  const layout = layoutOf({ ...options, temporary: reloader !== undefined });
   requireDirectory(layout);
   let tls: CertificateFiles | undefined;
   parts.lock = takeLock(layout.directory, {
@@ -127,6 +153,10 @@ async function run(
     join(layout.directory, "project"),
   );
   if (options.fresh) emptyState(layout);
+  if (reloader) {
+    parts.temporary = layout;
+    discardState(layout);
+  }
   const { created, createdAt } = openState(layout);
   if (options.https) {
     tls = await ensureCertificate(layout.tlsDirectory, Date.now());
@@ -141,48 +171,54 @@ async function run(
     "starting",
     `cluster ${layout.clusterId}, ${count}, ${created ? "new state" : `state from ${createdAt}`} in ${layout.directory}`,
   );
-  const folder = storeFolder(layout.persistDirectory);
-  if (existsSync(folder)) parts.store = await serveDiskStore(folder, RESERVE_BYTES);
+  const { root } = options;
   const secret = randomUUID();
-  const how = {
-    root: options.root,
-    layout,
-    logs,
-    secrets: { LAUNCHER_SECRET: secret, ...parts.store?.variables },
-    say: (line: string) => terminal.step("runtime", line),
-  };
-  const port = await freePort();
-  const separate = options.apart ? await startSeparateProcesses(how) : undefined;
-  const runtime = separate ?? startRuntime({ ...how, config, port });
-  parts.runtime = runtime;
-  const proxied = { secret, state: layout.persistDirectory, ...(tls === undefined ? {} : { tls }) };
-  const runtimePorts = separate?.ports ?? [port];
-  parts.ports.push(
-    await openLocalProxy({
-      port: layout.routerPort,
-      held: parts.store?.held,
-      files: localFilesDirectory(layout.directory),
-      runtimePorts,
-      ...proxied,
-    }),
-  );
-  for (const [at, { name, port }] of layout.members.entries()) {
-    const own = separate?.ports.slice(at, at + 1) ?? runtimePorts;
-    parts.ports.push(await openLocalProxy({ replica: name, port, runtimePorts: own, ...proxied }));
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>();
+  const failure = new AbortController();
+  failed.catch((error: unknown) => failure.abort(error));
+
+  /** Starts the file store and the runtime, and returns where each replica's port, or else the router's, leads. */
+  async function launchRuntime(): Promise<(replicaIndex?: number) => Upstream> {
+    const folder = storeFolder(layout.persistDirectory);
+    if (existsSync(folder)) parts.store = await serveDiskStore(folder, RESERVE_BYTES);
+    const secrets = { LAUNCHER_SECRET: secret, ...parts.store?.variables };
+    const how = { root, layout, logs, secrets, say: (line: string) => terminal.step("runtime", line) };
+    const port = await freePort();
+    const separate = options.apart ? await startSeparateProcesses(how) : undefined;
+    const runtime = separate ?? startRuntime({ ...how, config, port });
+    parts.runtime = runtime;
+    runtime.failed.catch(fail);
+    return (at) =>
+      at === undefined
+        ? { runtimePorts: separate?.ports ?? [port], held: parts.store?.held }
+        : { runtimePorts: [separate?.ports[at] ?? port] };
   }
-  if (options.pool) {
-    // The pool starts before the cluster is ready, because it needs time to load its keys.
+
+  function launchPool(): void {
     parts.pool = startPool({
-      root: options.root,
+      root,
       layout,
       logs,
       threads: options.threads,
       say: (line) => terminal.step("pool", line),
-      ...(tls === undefined ? {} : { certificateFile: tls.certificateFile }),
+      ...(tls && { certificateFile: tls.certificateFile }),
+      ...(reloader && { scratch: join(layout.persistDirectory, "pool") }),
     });
+    parts.pool.failed.catch(fail);
   }
-  const failed = Promise.race([runtime.failed, ...(parts.pool === undefined ? [] : [parts.pool.failed])]);
-  await Promise.race([untilReady(layout, logs, stopped), failed]);
+
+  const upstream = await launchRuntime();
+  const proxied = { secret, state: layout.persistDirectory, gate: reloader?.upToDate, ...(tls && { tls }) };
+  for (const [at, { name, port }] of layout.members.entries())
+    parts.ports.push(await openLocalProxy({ replica: name, port, ...upstream(at), ...proxied }));
+  const files = localFilesDirectory(layout.directory);
+  parts.ports.push(await openLocalProxy({ port: layout.routerPort, files, ...upstream(), ...proxied }));
+  const ungated = reloader && (await openLocalProxy({ port: 0, secret, ...upstream() }));
+  if (ungated) parts.ports.push(ungated);
+  const url = ungated ? `http://${HOST}:${ungated.port}` : routerUrl(layout);
+  // The pool starts before the cluster is ready, because it needs time to load its keys.
+  if (options.pool) launchPool();
+  await Promise.race([untilReady(url, layout, logs, stopped), failed]);
   if (bucketUrl !== undefined && !options.apart)
     terminal.step(
       "files",
@@ -193,6 +229,28 @@ async function run(
     "ready",
     `router ${routerUrl(layout)}, replicas ${layout.members.map(({ port }) => port).join(", ")}`,
   );
+
+  if (reloader) {
+    const signal = AbortSignal.any([stopped, failure.signal]);
+    const restart = async (): Promise<void> => {
+      parts.pool?.kill();
+      await Promise.all([parts.pool?.end(), parts.runtime?.end()]);
+      await parts.store?.close();
+      parts.store = undefined;
+      signal.throwIfAborted();
+      emptyData(layout);
+      openState(layout);
+      const next = await launchRuntime();
+      for (const [at, port] of parts.ports.entries()) port.retarget(at < layout.replicas ? next(at) : next());
+      launchPool();
+      await untilReady(url, layout, logs, signal);
+    };
+    terminal.step(
+      "watching",
+      "this cluster's state is temporary, and is erased by each new build and by Ctrl-C",
+    );
+    return reloader.run({ layout, url, restart }, signal).finally(() => failure.signal.throwIfAborted());
+  }
 
   const stateFlag =
     options.stateRoot === join(options.root, ".troika") ? "" : ` --state ${shellWord(options.stateRoot)}`;

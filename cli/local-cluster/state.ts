@@ -59,15 +59,16 @@ export function requireDirectory(layout: Layout): void {
   }
 }
 
+/** Deletes the replicas' data and the file store, so that the next start creates a new cluster. */
+export function emptyData(layout: Layout): void {
+  for (const path of [join(layout.directory, "cluster.json"), layout.persistDirectory])
+    rmSync(path, { recursive: true, force: true, maxRetries: 3 });
+}
+
 /** Deletes state and logs, but not the lock. */
 export function emptyState(layout: Layout): void {
-  for (const path of [
-    join(layout.directory, "cluster.json"),
-    layout.persistDirectory,
-    layout.logDirectory,
-    layout.tlsDirectory,
-    localFilesDirectory(layout.directory),
-  ]) {
+  emptyData(layout);
+  for (const path of [layout.logDirectory, layout.tlsDirectory, localFilesDirectory(layout.directory)]) {
     rmSync(path, { recursive: true, force: true });
   }
 }

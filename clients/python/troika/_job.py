@@ -215,7 +215,7 @@ def _job_of(line: bytes) -> Job:
             **{name: Path(given[name]) for name in ("files", "output", "proof", "public")},
         )
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise SystemExit('this prover's entry in the provers file must include "job": "{job}"') from None
+        raise SystemExit('the entry for this prover in the provers file must include "job": "{job}"') from None
 
 
 def _answer(prove: Callable[[Job], object], job: Job, loop: _Loop) -> dict[str, object]:

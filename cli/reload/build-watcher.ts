@@ -1,0 +1,125 @@
+/**
+ * `start --watch`: serves each new build of a circuit under the same name.
+ *
+ * A cluster never changes a circuit's key, so we restart it with empty state and register every circuit
+ * again. Requests wait from the moment that a file changes until the reload is done. A program that runs
+ * right after the compiler therefore never reaches the previous build, unless the new one is broken.
+ *
+ * We poll the files, because build scripts often delete their directory, and mounted volumes send no events.
+ */
+import { readdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import type { Defined } from "../circuits/define.ts";
+import { localFilesDirectory } from "../local-cluster/local-files.ts";
+import type { Reloader, RestartableCluster } from "../local-cluster/start.ts";
+import type { Terminal } from "../terminal/terminal.ts";
+import { filesOf, readBuild, stampOf, type WatchedCircuit } from "./watched-circuit.ts";
+
+/** The files have settled once two consecutive polls agree. */
+const POLL_MS = 300;
+
+export class BuildWatcher implements Reloader {
+  readonly #circuits: readonly WatchedCircuit[];
+  readonly #terminal: Terminal;
+  /** The last usable build of each circuit. */
+  readonly #builds = new Map<WatchedCircuit, Defined>();
+  /** The stamps of the files at the last check. Undefined until a check, and any reload, has finished. */
+  #checked: readonly string[] | undefined;
+  #nextPoll = Promise.withResolvers<void>();
+
+  constructor(circuits: readonly WatchedCircuit[], terminal: Terminal) {
+    this.#circuits = circuits;
+    this.#terminal = terminal;
+  }
+
+  readonly upToDate = async (): Promise<void> => {
+    while (!isDeepStrictEqual(this.#circuits.map(stampOf), this.#checked)) await this.#nextPoll.promise;
+  };
+
+  async run(cluster: RestartableCluster, stopped: AbortSignal): Promise<never> {
+    for (let previous = this.#circuits.map(stampOf); ; ) {
+      const stamps = this.#circuits.map(stampOf);
+      const checked = this.#checked;
+      const changed = this.#circuits.filter((_, i) => stamps[i] !== checked?.[i]);
+      if (changed.length > 0 && isDeepStrictEqual(stamps, previous)) {
+        this.#checked = undefined;
+        await this.#reload(changed, cluster, checked === undefined, stopped);
+        this.#checked = stamps;
+      }
+      previous = stamps;
+      this.#nextPoll.resolve();
+      this.#nextPoll = Promise.withResolvers();
+      await sleep(POLL_MS, undefined, { signal: stopped });
+    }
+  }
+
+  async #reload(
+    changed: readonly WatchedCircuit[],
+    cluster: RestartableCluster,
+    isFirst: boolean,
+    stopped: AbortSignal,
+  ): Promise<void> {
+    let hasNewBuild = false;
+    for (const circuit of changed) if (await this.#read(circuit, cluster)) hasNewBuild = true;
+    if (!hasNewBuild) return;
+    if (!isFirst) {
+      this.#terminal.step("reloading", "restarting with empty state, which discards all tasks");
+      await cluster.restart();
+    }
+    const client = createClient({ url: cluster.url });
+    for (const [circuit, build] of this.#builds) await this.#register(circuit, build, client, stopped);
+    await this.#deleteOldCopies(localFilesDirectory(cluster.layout.directory));
+  }
+
+  /** Returns whether the circuit has a usable build that differs from its last one. */
+  async #read(circuit: WatchedCircuit, { layout, url }: RestartableCluster): Promise<boolean> {
+    const last = this.#builds.get(circuit);
+    try {
+      const build = await readBuild(circuit, layout, url);
+      const isNew = !isDeepStrictEqual(build, last);
+      if (!isNew) this.#terminal.step("unchanged", `${circuit.name} is the same as its last build`);
+      this.#builds.set(circuit, build);
+      return isNew;
+    } catch (error) {
+      const state = last === undefined ? "Waiting for the next build." : "Still serving the previous build.";
+      this.#terminal.step("not loaded", `${circuit.name}: ${sentence(describeError(error))} ${state}`);
+      return false;
+    }
+  }
+
+  async #register(
+    circuit: WatchedCircuit,
+    build: Defined,
+    client: Client,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { name, zkey } = circuit;
+    try {
+      const definition = { ...build.definition, setup: "A development build, registered by start --watch" };
+      const { vk_hash } = await client.circuits.put(name, definition, { signal });
+      const files = `${zkey} and ${filesOf(circuit).wasm}`;
+      this.#terminal.step("serving", `${name} with the key ${vk_hash.slice(0, 16)}, from ${files}`);
+      for (const warning of build.warnings) this.#terminal.step("warning", warning);
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#builds.delete(circuit);
+      this.#terminal.step(
+        "not loaded",
+        `${name}: ${sentence(describeError(error))} Waiting for the next build.`,
+      );
+    }
+  }
+
+  async #deleteOldCopies(directory: string): Promise<void> {
+    const used = [...this.#builds.values()].flatMap(({ definition }) =>
+      Object.values(definition.artifacts ?? {}),
+    );
+    for (const name of await readdir(directory))
+      if (!used.some(({ sha256 }) => sha256 === name)) await rm(join(directory, name), { force: true });
+  }
+}

@@ -1,0 +1,63 @@
+/** Runs `troika start` as a process, and writes builds for its `--watch` in circom's layout. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LAUNCHER } from "../../process/installation.ts";
+import { type CircuitName, circuitFiles } from "../circuits/index.ts";
+import { endsWithUs } from "./children.ts";
+import { freeClusterPort } from "./cluster-port.ts";
+
+const PRINT_MS = 240_000;
+
+export interface Launched {
+  readonly url: string;
+  output(): string;
+  printed(pattern: RegExp): Promise<void>;
+  /** Resolves with the exit code. */
+  stop(): Promise<number | null>;
+}
+
+export async function launch(
+  state: string,
+  flags: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+): Promise<Launched> {
+  const port = await freeClusterPort();
+  const args = [...LAUNCHER, "start", "--state", state, "--port", `${port}`, "--threads", "1", ...flags];
+  const child = endsWithUs(spawn(process.execPath, args, { env: { ...process.env, ...env } }));
+  const closed = once(child, "close");
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
+  return {
+    url: `http://localhost:${port}`,
+    output: () => output,
+    async printed(pattern) {
+      for (const deadline = performance.now() + PRINT_MS; !pattern.test(output); await sleep(20))
+        if (child.exitCode !== null || performance.now() > deadline)
+          throw new Error(`start didn't print ${pattern}:\n${output}`);
+    },
+    async stop() {
+      child.kill("SIGINT");
+      return (await closed)[0];
+    },
+  };
+}
+
+/** Writes the files of `source` as a build of the circuit `name`. */
+export function writeBuild(
+  directory: string,
+  name: string,
+  source: CircuitName,
+): Record<"wasm" | "sym" | "zkey", string> {
+  const files = {
+    wasm: join(directory, `${name}_js`, `${name}.wasm`),
+    sym: join(directory, `${name}.sym`),
+    zkey: join(directory, `${name}_final.zkey`),
+  };
+  mkdirSync(join(directory, `${name}_js`), { recursive: true });
+  for (const kind of ["wasm", "sym", "zkey"] as const)
+    writeFileSync(files[kind], readFileSync(circuitFiles(source)[kind]));
+  return files;
+}
