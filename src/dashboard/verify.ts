@@ -43,7 +43,7 @@ function check({
 }: ProofCheck): CheckedProof {
   const key = verifying_key as Fields;
   const protocol = protocolNamed(key.protocol);
-  if (protocol === undefined) throw new Error(`it does not know the protocol ${key.protocol}`);
+  if (protocol === undefined) throw new Error(`it doesn't support the protocol ${key.protocol}`);
   const key_hash = verifyingKeyHash(registered ? verifyingPart(protocol, key) : key);
   const began = performance.now();
   if (last?.key_hash !== key_hash) last = { key_hash, verifier: keyVerifier(protocol, key) };

@@ -96,7 +96,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       "night <run>21000006priority 3",
     );
     await client.tasks.bulk({ action: "cancel", filter: { tag: "night <run>" } });
-    await page.locator(".run", { hasText: /3 of 3 tasks ended.*3 cancelled/ }).waitFor();
+    await page.locator(".run", { hasText: /3 of 3 tasks finished.*3 cancelled/ }).waitFor();
   });
 
   test("a task requires a label, and is shown as unmatched until a worker has it", async () => {
@@ -255,7 +255,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.goto("/dashboard#/provers/spare");
     await click("Remove");
     await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
-    await page.getByText("spare is removed").waitFor();
+    await page.getByText("spare was removed").waitFor();
   });
 
   test("a machine is one row with its workers below it, and is removed as one", async () => {
@@ -268,7 +268,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     expect(await page.locator(".of-pool").last().textContent()).toMatch(/semaphore.*on GPU 0,1/);
     await row.getByRole("button", { name: "Remove" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
-    await page.getByText("gpu-2 is removed").waitFor();
+    await page.getByText("gpu-2 was removed").waitFor();
     const { items } = await client.workers.list();
     expect(items.filter(({ worker_id }) => worker_id.startsWith(pool_id))).toEqual([]);
   });

@@ -59,14 +59,14 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
     );
     await page.getByRole("dialog").getByRole("button", { name: "Stop the leader" }).click();
 
-    await page.locator(".drill", { hasText: "A write could be committed" }).waitFor();
+    await page.locator(".drill", { hasText: "Writes resumed" }).waitFor();
     const elected = await events.find("the election", ({ data }) => data.includes("raft.leader_elected"));
     await events.close();
     const { System } = JSON.parse(elected.data);
     const { leader_id, term: next } = System["raft.leader_elected"];
     expect(leader_id).not.toBe(stopped);
     expect(next).toBeGreaterThan(term);
-    await page.locator(".drill", { hasText: `${leader_id} leads, term ${next}` }).waitFor();
+    await page.locator(".drill", { hasText: `${leader_id} is the leader, term ${next}` }).waitFor();
     await page.getByRole("row", { name: leader_id }).getByText("Leader", { exact: true }).waitFor();
     await listed;
   });
@@ -76,7 +76,7 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
   }, async () => {
     await expect
       .poll(() => page.locator(".drill").textContent(), { timeout: PROOF_MS_MAX })
-      .toMatch(/being made\. The new leader has accepted (it|both|all \d+)\./);
+      .toMatch(/in progress\. The new leader has accepted (it|both|all \d+)\./);
     for (const task_id of tasks) {
       await eventually(
         "the task is completed",

@@ -93,7 +93,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     await notValid().filter({ hasText: "the pairing equation does not hold" }).waitFor();
   });
 
-  test("the proof of another task is valid, but the page says that it was made for another one", async () => {
+  test("the proof of another task is valid, but the page says that it was made for a different one", async () => {
     const [own = "", other = ""] = ["merkle", "range"].map((circuit) => proved.get(circuit));
     const { proof, public_inputs, circuit } = await taskOf(stage.cluster, other);
     // A server that answers with the proof of another task.
@@ -105,7 +105,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     await openProved("merkle");
     await page.getByRole("button", { name: "Verify" }).click();
     await valid().waitFor();
-    await page.locator(".checks .failed", { hasText: "the proof was made for another one" }).waitFor();
+    await page.locator(".checks .failed", { hasText: "the proof was made for a different one" }).waitFor();
   });
 
   test("a task is submitted, and its proof verified and forged, by keyboard alone", {

@@ -40,7 +40,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of one replica", 
     ] as const) {
       await page.goto(`/dashboard#/${view}`);
       await page.getByRole("heading", { name: last }).first().waitFor();
-      expect.soft(await page.getByText(/Transfer leadership|Let another replica lead/).count()).toBe(0);
+      expect.soft(await page.getByText(/Transfer leadership/).count()).toBe(0);
     }
   });
 });

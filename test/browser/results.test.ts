@@ -54,7 +54,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.locator(".checks .done", { hasText: /^Valid/ }).waitFor();
     const text = await page.locator("main").textContent();
     for (const part of [
-      `key is that of ${name}`,
+      `key belongs to ${name}`,
       `snarkjs ${scheme.protocol} verify`,
       "input erased",
       "proved in",

@@ -21,8 +21,8 @@ test("the steps of a drill are in the order in which they were observed", () => 
   };
   expect(drillSteps(ended)).toEqual([
     { at_ms: 0, text: "coordinator-2 is stopped" },
-    { at_ms: 341, text: "A write could be committed (± 40 ms)" },
-    { at_ms: 372, text: "coordinator-3 leads, term 8" },
+    { at_ms: 341, text: "Writes resumed (± 40 ms)" },
+    { at_ms: 372, text: "coordinator-3 is the leader, term 8" },
   ]);
   expect(drillSteps(begun)).toHaveLength(1);
 });
@@ -32,9 +32,9 @@ test("the proofs that were being made are counted only when the new leader has a
   const proving = new Set(["a", "b"]);
   const after = (...accepted: readonly string[]) =>
     provingSentence({ ...begun, proving, accepted: new Set(accepted) });
-  expect(after("other")).toBe("2 proofs were being made. The new leader has accepted 0 so far.");
-  expect(after("a")).toBe("2 proofs were being made. The new leader has accepted 1 so far.");
-  expect(after("a", "b", "other")).toBe("2 proofs were being made. The new leader has accepted both.");
+  expect(after("other")).toBe("2 proofs were in progress. The new leader has accepted 0 so far.");
+  expect(after("a")).toBe("2 proofs were in progress. The new leader has accepted 1 so far.");
+  expect(after("a", "b", "other")).toBe("2 proofs were in progress. The new leader has accepted both.");
 });
 
 test("lag is what the leader has and the replica has not", () => {
@@ -64,7 +64,7 @@ test("the state of a replica, and the faults that are active on it", () => {
   const fault = { isolated: false, delay_ms: 0, drop_rate: 0 };
   expect(faultSentence(replica(1, { fault }))).toBeUndefined();
   expect(faultSentence(replica(1, { fault: { ...fault, delay_ms: 200, drop_rate: 0.1 } }))).toBe(
-    "Messages take 200 ms longer, 10 % of the messages are lost",
+    "Messages take 200 ms longer, 10% of messages are dropped",
   );
   expect(faultSentence(replica(1, { fault: { ...fault, isolated: true } }))).toBe(
     "Cut off from the other replicas",

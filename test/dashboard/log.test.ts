@@ -11,7 +11,7 @@ test("a system event becomes a sentence with links", () => {
     words: [{ prover: "pool-a" }, " completed ", { task: "t1" }],
   });
   const elected = { "raft.leader_elected": { leader_id: "coordinator-3", term: 8 } };
-  expect(logLine({ System: elected }).words).toEqual(["coordinator-3 leads, term 8"]);
+  expect(logLine({ System: elected }).words).toEqual(["coordinator-3 is the leader, term 8"]);
 });
 
 test("an election that was observed is not shown again once it is in the log", () => {

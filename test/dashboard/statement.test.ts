@@ -9,8 +9,8 @@ test("a registered circuit names each element of a list, and says where its valu
     { name: "result", count: 1 },
   ];
   expect(signalsOf({ source: "registered", signals })).toEqual([
-    { name: "leaf[0]", meaning: "From the input of the task.", isContext: false },
-    { name: "leaf[1]", meaning: "From the input of the task.", isContext: false },
+    { name: "leaf[0]", meaning: "From the task's input.", isContext: false },
+    { name: "leaf[1]", meaning: "From the task's input.", isContext: false },
     { name: "task", meaning: "Binds the proof to this task.", isContext: true },
     { name: "one", meaning: "Always has this value.", isContext: false },
     { name: "result", meaning: "Determined by the prover.", isContext: false },

@@ -177,7 +177,7 @@ test("the trouble that holds up the most tasks comes first", () => {
   expect(verdict({ circuits: { other: alone, block } })).toEqual({
     mood: "warning",
     headline: "181 tasks are waiting for a repair",
-    detail: "Every worker of block fails. The last error on gpu.block: exit-1: no CUDA device",
+    detail: "Every worker for block is failing. The last error on gpu.block: exit-1: no CUDA device",
   });
   expect(headlineWith(alone, { asleep: true })).toBe("181 tasks are waiting for a repair");
   expect(headlineWith(alone, { degraded: "coordinator-3 is down" })).toBe(

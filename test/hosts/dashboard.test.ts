@@ -39,7 +39,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
     const stopped = await cluster.group.leader();
     await page.getByRole("button", { name: "Stop the leader" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Stop the leader" }).click();
-    await page.locator(".drill", { hasText: "A write could be committed" }).waitFor();
+    await page.locator(".drill", { hasText: "Writes resumed" }).waitFor();
     const next = await cluster.group.leader();
     expect(next).not.toBe(stopped);
     await page.locator(".drill", { hasText: `${next} leads` }).waitFor();

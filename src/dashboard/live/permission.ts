@@ -21,7 +21,7 @@ export const writesRefused = computed(() => {
   const seen = overview.value;
   return seen === undefined || seen.asleep || canWrite(seen)
     ? undefined
-    : "There is no leader, so nothing can be changed now";
+    : "Changes aren't possible until the cluster has a leader";
 });
 
 /** Asks once for each token. Without an answer, the server alone decides what is allowed. */

@@ -25,13 +25,15 @@ export interface DrillStep {
 export function drillSteps({ kind, leader, next, writable }: Drill): readonly DrillStep[] {
   const steps = [
     { at_ms: 0, text: kind === "stop" ? `${leader} is stopped` : `${leader} transfers leadership` },
-    ...(next === undefined ? [] : [{ at_ms: next.at_ms, text: `${next.leader} leads, term ${next.term}` }]),
+    ...(next === undefined
+      ? []
+      : [{ at_ms: next.at_ms, text: `${next.leader} is the leader, term ${next.term}` }]),
     ...(writable === undefined
       ? []
       : [
           {
             at_ms: writable.at_ms,
-            text: `A write could be committed (± ${duration(writable.resolution_ms)})`,
+            text: `Writes resumed (± ${duration(writable.resolution_ms)})`,
           },
         ]),
   ];
@@ -42,7 +44,7 @@ export function drillSteps({ kind, leader, next, writable }: Drill): readonly Dr
 export function provingSentence({ proving, accepted }: Drill): string | undefined {
   if (proving.size === 0) return undefined;
   const arrived = [...proving].filter((task_id) => accepted.has(task_id)).length;
-  const were = `${plural(proving.size, "proof was", "proofs were")} being made.`;
+  const were = `${plural(proving.size, "proof was", "proofs were")} in progress.`;
   if (arrived < proving.size) return `${were} The new leader has accepted ${arrived} so far.`;
   return `${were} The new leader has accepted ${["it", "both"][arrived - 1] ?? `all ${arrived}`}.`;
 }

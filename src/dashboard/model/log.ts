@@ -79,8 +79,8 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   "worker.registered": ({ worker_id }) => [{ prover: `${worker_id}` }, " connected"],
   "worker.active": ({ worker_id }) => [{ prover: `${worker_id}` }, " is responding again"],
   "worker.suspect": ({ worker_id }) => [{ prover: `${worker_id}` }, " is silent"],
-  "worker.dead": ({ worker_id }) => [{ prover: `${worker_id}` }, " is lost, and its tasks are reassigned"],
-  "worker.draining": ({ worker_id }) => [{ prover: `${worker_id}` }, " accepts no new tasks"],
+  "worker.dead": ({ worker_id }) => [{ prover: `${worker_id}` }, " was lost, and its tasks were reassigned"],
+  "worker.draining": ({ worker_id }) => [{ prover: `${worker_id}` }, " is no longer accepting tasks"],
   "worker.paused": ({ worker_id, failures }) => [
     { prover: `${worker_id}` },
     ` is paused after ${failures} failures`,
@@ -88,14 +88,16 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   "worker.removed": ({ worker_id }) => [`${worker_id} was removed`],
   "operation.committed": ({ operation_id }) => [`Operation ${operation_id} was committed`],
   "member.joined": ({ node_id }) => [`${node_id} is participating`],
-  "member.promoted": ({ node_id }) => [`${node_id} has a vote`],
+  "member.promoted": ({ node_id }) => [`${node_id} became a voter`],
   "member.removed": ({ node_id }) => [`${node_id} was removed from the cluster`],
-  "leader.elected": ({ leader_id, term }) => [`${leader_id} leads, term ${term}`],
-  "raft.leader_elected": ({ leader_id, term }) => [`${leader_id} leads, term ${term}`],
-  "raft.leader_lost": ({ leader_id }) => [`${leader_id} no longer leads`],
-  "partition.detected": ({ node_id }) => [`${node_id} is silent`],
+  "leader.elected": ({ leader_id, term }) => [`${leader_id} is the leader, term ${term}`],
+  "raft.leader_elected": ({ leader_id, term }) => [`${leader_id} is the leader, term ${term}`],
+  "raft.leader_lost": ({ leader_id }) => [`${leader_id} is no longer the leader`],
+  "partition.detected": ({ node_id }) => [`${node_id} stopped responding`],
   "partition.recovered": ({ node_id }) => [`${node_id} is responding again`],
-  "log.compacted": ({ entries_removed }) => [`${entries_removed} log entries in a checkpoint were deleted`],
+  "log.compacted": ({ entries_removed }) => [
+    `${entries_removed} log entries were compacted into a checkpoint`,
+  ],
 };
 
 /** An event that changes the state of a task, a worker or a replica is marked like that state. Other events have no mark. */

@@ -33,7 +33,7 @@ export function faultSentence(replica: ReplicaOverview): string | undefined {
   const faults = [
     ...(isolated ? ["cut off from the other replicas"] : []),
     ...(delay_ms > 0 ? [`messages take ${duration(delay_ms)} longer`] : []),
-    ...(drop_rate > 0 ? [`${Math.round(drop_rate * 100)} % of the messages are lost`] : []),
+    ...(drop_rate > 0 ? [`${Math.round(drop_rate * 100)}% of messages are dropped`] : []),
   ];
   if (faults.length === 0) return undefined;
   const text = faults.join(", ");

@@ -15,14 +15,13 @@ const options = fieldOf({
     max_attempts: {
       type: "integer",
       title: "Attempts",
-      description: "After this number of failed attempts, the task fails.",
+      description: "The task fails after this many failed attempts.",
     },
     max_runtime_ms: {
       type: "integer",
       format: "milliseconds",
       title: "Time limit",
-      description:
-        "An attempt fails if it takes longer than this. By default, the limit of the circuit applies.",
+      description: "An attempt fails if it takes longer than this. By default, the circuit's limit applies.",
     },
     delay_ms: {
       type: "integer",
@@ -38,7 +37,7 @@ const options = fieldOf({
     name: {
       type: "string",
       minLength: 1,
-      description: "Lists show it before the ID. Up to 100 characters.",
+      description: "Shown before the ID in lists. Up to 100 characters.",
     },
     tags: {
       type: "array",
@@ -77,7 +76,7 @@ function registeredFields({ system, signals = [] }: RegisteredCircuit): readonly
   const fromProver = signals.filter(({ from, equals }) => from === undefined && equals === undefined);
   const input: Field =
     facts?.input !== "signals"
-      ? { kind: "json", secret: true, description: "The input of the program, as a JSON object." }
+      ? { kind: "json", secret: true, description: "The program's input, as a JSON object." }
       : {
           kind: "record",
           // The private inputs are in no definition.
@@ -89,7 +88,7 @@ function registeredFields({ system, signals = [] }: RegisteredCircuit): readonly
   const expect: ObjectField = {
     kind: "object",
     description: isProgram
-      ? "What the output of the program must be. Fill in one of these fields."
+      ? "The program's expected output. Fill in one of these fields."
       : "Values that the prover determines. If you know one, a proof with a different value is rejected.",
     properties: pinned.map((name) => ({ name, label: name, required: false, field: { kind: "signal" } })),
   };

@@ -97,7 +97,7 @@ function refusing(overview: Overview): Verdict | undefined {
   return {
     mood: "bad",
     headline: "New tasks are rejected",
-    detail: `That is because ${refusals.join("; and because ")}.${degraded === undefined ? "" : ` Also, ${degraded}.`}`,
+    detail: `This is because ${refusals.join("; and because ")}.${degraded === undefined ? "" : ` Also, ${degraded}.`}`,
   };
 }
 
@@ -164,7 +164,7 @@ function leaderless(overview: Overview, leaderless_ms: number): Verdict | undefi
     detail:
       missing > 0
         ? `${answering(overview)} of ${overview.replicas.length} replicas respond, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${missing === 1 ? "replica responds" : "replicas respond"}.${knowledge(overview)}`
-        : `The replicas respond, but they have not elected a leader. Nothing is lost, but nothing can be written.${knowledge(overview)}`,
+        : `The replicas are responding, but they have not elected a leader. Nothing is lost, but nothing can be written.${knowledge(overview)}`,
   };
 }
 
@@ -201,7 +201,7 @@ function wordsOf({ kind, circuit, repair }: Holdup, circuits: number, tasks: num
     case "repair":
       return {
         headline: `${wait} for a repair`,
-        detail: `Every worker of ${circuit}${more} fails. The last error on ${repair?.worker_id}: ${repair?.error ?? "none"}`,
+        detail: `Every worker for ${circuit}${more} is failing. The last error on ${repair?.worker_id}: ${repair?.error ?? "none"}`,
       };
   }
 }

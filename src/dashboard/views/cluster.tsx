@@ -21,8 +21,8 @@ function Drill() {
     <Panel title={faults ? "What happens when the leader fails?" : "What happens when the leader changes?"}>
       <p class="muted">
         {faults
-          ? "Stop it and see how long it takes until another replica leads and writes are accepted again."
-          : "Let another replica lead and see how long writes have to wait."}
+          ? "Stop it and see how long it takes until another replica takes over and writes are accepted again."
+          : "Transfer leadership to another replica, and see how long writes have to wait."}
       </p>
       <Actions needs="operator">
         <DrillButton />
@@ -100,7 +100,7 @@ export function ClusterView() {
         <h1>Cluster</h1>
         {voters !== undefined && quorum !== undefined && (
           <p class="muted">
-            {plural(voters, "replica has", "replicas have")} a vote. A write needs {quorum} of them.
+            {plural(voters, "voting replica")}. A write needs {quorum} of them.
             {term !== undefined && ` Term ${count(term)}.`}
           </p>
         )}

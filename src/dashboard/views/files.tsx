@@ -29,7 +29,7 @@ async function remove({ file_id, holds }: ListedFile): Promise<void> {
     yes: "Delete the file",
     dangerous: true,
   });
-  if (sure) await act("Delete the file", () => client.peek().files.delete(file_id), "The file is deleted");
+  if (sure) await act("Delete the file", () => client.peek().files.delete(file_id), "The file was deleted");
 }
 
 function UsedBy({ file: { tasks, task_count, circuits, holds, kept_until } }: { readonly file: ListedFile }) {

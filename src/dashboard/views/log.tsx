@@ -82,7 +82,7 @@ function Lines<Item>({
             ) : wanted.value < ROWS_MAX ? (
               <Button onClick={more}>Show older</Button>
             ) : (
-              <p class="muted">The page shows the newest {ROWS_MAX}. The API has all that are stored.</p>
+              <p class="muted">The page shows the newest {ROWS_MAX}. Use the API to read the rest.</p>
             )}
           </footer>
         </div>

@@ -128,7 +128,7 @@ export function SubmitView() {
               <About circuit={circuit} />
             </div>
           ) : (
-            <Empty title={`The circuit ${name} accepts no new tasks`}>
+            <Empty title={`The circuit ${name} no longer accepts tasks`}>
               Choose one of the circuits above.
             </Empty>
           )}

@@ -12,7 +12,7 @@ export interface Signal {
 type Circuit = Pick<CircuitAnswer, "source"> & Partial<CircuitAnswer>;
 
 const sources: Readonly<Record<string, string>> = {
-  input: "From the input of the task.",
+  input: "From the task's input.",
   context: "Binds the proof to this task.",
 };
 
@@ -39,7 +39,7 @@ export function signalsOf(circuit: Circuit): readonly Signal[] {
 export function uncheckable({ source, verifying_key, ...circuit }: Circuit): string | undefined {
   const system = source === "registered" && "system" in circuit ? factsOf(circuit.system) : undefined;
   if (system !== undefined && !system.in_browser && system.states !== "nothing")
-    return `This is a proof of ${system.title}. The server verified it before it accepted it, but this page cannot. To check this proof without the server, use the verifier of ${system.title}.`;
+    return `The server verified this ${system.title} proof before accepting it, but this page can't. To check it independently, use the ${system.title} verifier.`;
   if (verifying_key !== undefined && verifying_key !== null) return undefined;
   return "This circuit has no verifying key, so its proofs cannot be checked.";
 }

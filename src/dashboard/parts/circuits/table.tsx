@@ -19,11 +19,11 @@ async function pause(name: string): Promise<void> {
     text: "Running proofs continue. New tasks are accepted, but none is assigned until you resume the circuit. Deadlines still apply.",
     yes: "Pause the circuit",
   });
-  if (sure) await act(`Pause ${name}`, () => client.peek().circuits.pause(name), `${name} is paused`);
+  if (sure) await act(`Pause ${name}`, () => client.peek().circuits.pause(name), `${name} was paused`);
 }
 
 async function resume(name: string): Promise<void> {
-  await act(`Resume ${name}`, () => client.peek().circuits.resume(name), `${name} is resumed`);
+  await act(`Resume ${name}`, () => client.peek().circuits.resume(name), `${name} was resumed`);
 }
 
 function Load({ row: { name: circuit, load } }: { readonly row: CircuitRow }) {

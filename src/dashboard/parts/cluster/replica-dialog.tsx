@@ -126,7 +126,7 @@ export function ReplicaDialog({ node_id, close }: { readonly node_id: string; re
     await act(
       `Make ${node_id} the leader`,
       () => clientOf().cluster.transferLeadership(node_id),
-      ({ leader, term }) => `${leader} leads in term ${term}`,
+      ({ leader, term }) => `${leader} is the leader in term ${term}`,
     );
   };
   const leads = overview.value !== undefined && leaderOf(overview.value) === node_id;

@@ -42,7 +42,7 @@ export function Tokens() {
       )}
       {value?.unchecked_hosts?.map(({ host, reason }) => (
         <p key={host}>
-          Tokens that only {host} has are missing from this list: {reason}.
+          This list omits any tokens that exist only on {host}: {reason}.
         </p>
       ))}
       <p class="muted">

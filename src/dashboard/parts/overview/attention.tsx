@@ -161,7 +161,7 @@ function SilentProvers() {
       key={worker_id}
       icon="warning"
       tone="waiting"
-      detail="If it remains silent, its tasks are reassigned."
+      detail="If it remains unresponsive, its tasks will be reassigned."
     >
       <a href={href("provers", worker_id)}>{worker_id}</a> is silent
     </Item>

@@ -78,7 +78,7 @@ function timesOf(durations: Work["waiting"], history: History): Omit<PlotProps, 
       total: total === undefined ? "–" : words(total),
     };
   };
-  const series = [line("Half within", 0.5, "accent"), line("95 % within", 0.95, "waiting")];
+  const series = [line("Half within", 0.5, "accent"), line("95% within", 0.95, "waiting")];
   return { times, series, shape: "lines", words };
 }
 
@@ -99,9 +99,9 @@ function Table({ history, range }: { readonly history: History; readonly range: 
               "Completed",
               "Failed",
               "Half waited up to",
-              "95 % waited up to",
+              "95% waited up to",
               "Half proved within",
-              "95 % proved within",
+              "95% proved within",
             ].map((title, nth) => (
               <th key={title} scope="col" class={nth > 0 ? "number" : undefined}>
                 {title}

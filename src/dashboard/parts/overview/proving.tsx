@@ -24,7 +24,7 @@ function Task({ task }: { readonly task: TaskView }) {
       )}
       {progress !== undefined && (
         <progress value={progress} aria-label={`Progress of ${task_id}`}>
-          {Math.floor(progress * 100)} %
+          {Math.floor(progress * 100)}%
         </progress>
       )}
     </li>

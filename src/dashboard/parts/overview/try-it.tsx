@@ -29,8 +29,8 @@ export function TryIt({ provers }: { readonly provers: number }) {
         </Actions>
         {session.value?.faults === true && mayAct("operator") && (
           <p class="muted">
-            Then <a href={href("cluster")}>stop the leader</a> while it is being proved: the proof arrives all
-            the same.
+            Then <a href={href("cluster")}>stop the leader</a> while it is being proved. The proof will still
+            arrive.
           </p>
         )}
         {failure.value !== undefined && <Failure error={failure.value} />}

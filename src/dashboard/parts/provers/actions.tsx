@@ -23,11 +23,11 @@ export function ProverActions({
   const drain = async (): Promise<void> => {
     const sure = await confirm({
       title: `Drain ${name}?`,
-      text: `It receives no new tasks${leases.length === 0 ? "" : ` and finishes its ${running}`}. It receives tasks again after a restart of its process.`,
+      text: `It won't receive new tasks until its process restarts${leases.length === 0 ? "" : `, but will finish its ${running}`}.`,
       yes: "Drain",
     });
     if (!sure) return;
-    await act(`Drain ${name}`, forAll("drain", living), `${name} receives no new tasks`);
+    await act(`Drain ${name}`, forAll("drain", living), `${name} won't receive new tasks`);
     await changed();
   };
   const remove = async (): Promise<void> => {
@@ -38,7 +38,7 @@ export function ProverActions({
       dangerous: true,
     });
     if (!sure) return;
-    await act(`Remove ${name}`, forAll("remove", workers), `${name} is removed`);
+    await act(`Remove ${name}`, forAll("remove", workers), `${name} was removed`);
     await changed();
   };
   return (

@@ -72,7 +72,7 @@ export function CurrentTasks({ of: { worker_id, leases, progress = {} } }: { rea
       {leases.slice(0, TASKS_SHOWN).map((lease) => (
         <span key={lease}>
           <Id of={taskOf(lease)} href={href("tasks", taskOf(lease))} />
-          {progress[lease] !== undefined && ` ${Math.round(progress[lease] * 100)} %`}
+          {progress[lease] !== undefined && ` ${Math.round(progress[lease] * 100)}%`}
         </span>
       ))}
       {more > 0 && <a href={href("tasks", undefined, { worker_id, status: PROVING })}>{more} more</a>}

@@ -100,7 +100,7 @@ export function Lines({
       class={masked ? "secret" : undefined}
       aria-label={label}
       aria-invalid={invalid}
-      placeholder="One item on each line, or a list in JSON"
+      placeholder="One item per line, or a JSON array"
       rows={10}
       spellcheck={false}
       value={texts.join("\n")}

@@ -27,7 +27,7 @@ export function TaskActions({
       dangerous: true,
     });
     if (!sure) return;
-    await act("Cancel", () => client.peek().tasks.cancel(task_id), "The task is cancelled");
+    await act("Cancel", () => client.peek().tasks.cancel(task_id), "The task was cancelled");
     await changed();
   };
   const remove = async (): Promise<void> => {
@@ -42,7 +42,7 @@ export function TaskActions({
       await client.peek().tasks.delete(task_id);
       go(href("tasks"));
     };
-    await act("Delete", run, "The task is deleted");
+    await act("Delete", run, "The task was deleted");
   };
   return (
     <Actions needs="submitter">

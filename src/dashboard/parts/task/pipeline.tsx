@@ -145,7 +145,7 @@ function FirstCause({ found: { steps, first_cause } }: { readonly found: Found }
     <p class="note failed">
       <strong>First cause:</strong> <TaskLink of={step} /> of {circuit} ended as{" "}
       {statusWord(status).toLowerCase()}
-      {followers > 0 && `, and ${plural(followers, "task")} failed with it. A retry of it reopens them`}.{" "}
+      {followers > 0 && `, and ${plural(followers, "task")} failed with it. Retrying it reopens them`}.{" "}
       <span class="error-text">{first_cause?.error}</span>
     </p>
   );

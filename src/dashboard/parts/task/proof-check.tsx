@@ -44,15 +44,15 @@ function Result({
       </Line>
       <Line good={key_hash === circuit.vk_hash}>
         {key_hash === circuit.vk_hash
-          ? `The verifying key is that of ${circuit.name}`
+          ? `The verifying key belongs to ${circuit.name}`
           : "The verifying key's hash differs from the circuit's"}{" "}
         <code title={key_hash}>{shortened(key_hash)}</code>
       </Line>
       {place >= 0 && (
         <Line good={task.public_inputs?.[place] === context}>
           {task.public_inputs?.[place] === context
-            ? "The context is that of this task, so the proof was made for it"
-            : "The context is not that of this task: the proof was made for another one"}
+            ? "The proof's context matches this task, so the proof was made for it"
+            : "The proof's context doesn't match this task, so the proof was made for a different one"}
         </Line>
       )}
     </ul>

@@ -55,7 +55,7 @@ export function Statement({
             <dd>
               <Id of={public_values} /> <Copy text={public_values} what="the output" />
             </dd>
-            <dd class="muted">What the program has written, as hexadecimal digits.</dd>
+            <dd class="muted">The program's output, in hexadecimal.</dd>
           </div>
         )}
       </dl>

@@ -60,7 +60,7 @@ function RowText({
       )}
       {text}
       {entry !== undefined && <Entry index={entry} />}
-      {isProving && progress !== undefined && `, ${Math.floor(progress * 100)} %`}
+      {isProving && progress !== undefined && `, ${Math.floor(progress * 100)}%`}
       {isProving && <UsualTime circuit={circuit} />}
       {error !== undefined && <small class="error-text">{error}</small>}
     </span>

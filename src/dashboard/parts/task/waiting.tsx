@@ -35,14 +35,14 @@ function Queue({ task: { circuit, waiting } }: Props) {
   if (demand.slots === 0)
     return (
       <p class="note waiting">
-        <strong>No worker for {circuit}.</strong> The task waits until one is connected.{" "}
+        <strong>No worker for {circuit}.</strong> The task will wait until one connects.{" "}
         <a href={href("provers")}>Connect a worker</a>
       </p>
     );
   return (
     <p class="note waiting">
-      <a href={list}>{plural(demand.waiting, "task")}</a> {demand.waiting === 1 ? "waits" : "wait"} for{" "}
-      {circuit}, this one included. <a href={href("provers")}>{plural(demand.provers, "worker")}</a> with{" "}
+      <a href={list}>{plural(demand.waiting, "task")}</a> {demand.waiting === 1 ? "is" : "are"} waiting for{" "}
+      {circuit}, including this one. <a href={href("provers")}>{plural(demand.provers, "worker")}</a> with{" "}
       {plural(demand.slots, "slot")} {demand.provers === 1 ? "supports" : "support"} it, and{" "}
       {count(demand.leased)} of its tasks {demand.leased === 1 ? "is" : "are"} being proved.
     </p>
@@ -58,7 +58,7 @@ function Reason({ task: { waiting } }: Props) {
   if (SHOWN_ELSEWHERE.includes(waiting.for) && (fault ?? interruptions) === undefined) return null;
   return (
     <p class="note waiting">
-      {reason} {until !== undefined && `It is tried by ${moment(Date.parse(until), Date.now(), true)}.`}
+      {reason} {until !== undefined && `It will be tried by ${moment(Date.parse(until), Date.now(), true)}.`}
       {waiting.for === "worker" && <a href={href("provers")}>Connect a worker</a>}
     </p>
   );
@@ -75,8 +75,8 @@ export function Waiting({ task }: Props) {
       <Reason task={task} />
       {paused && (
         <p class="note waiting">
-          <strong>The circuit {circuit} is paused.</strong> The task waits until an operator resumes it under{" "}
-          <a href={href("circuits")}>Circuits</a>.
+          <strong>The circuit {circuit} is paused.</strong> The task will wait until an operator resumes it
+          under <a href={href("circuits")}>Circuits</a>.
         </p>
       )}
       {unmatched && <Unmatched task={task} />}

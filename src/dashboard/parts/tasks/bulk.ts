@@ -82,7 +82,9 @@ export async function changeAll(action: TaskAction, filter: Filter): Promise<voi
     );
     if (total === undefined) return;
     if (total === 0) {
-      notify(changed === 0 ? `No task that matches can be ${actions[action].done}` : result(action, changed));
+      notify(
+        changed === 0 ? `None of the matching tasks can be ${actions[action].done}` : result(action, changed),
+      );
       return;
     }
     if (!(await ask(action, total, before + warnings.join("")))) return;

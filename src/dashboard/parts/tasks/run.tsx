@@ -49,7 +49,7 @@ export function RunProgress({ tag }: { readonly tag: string }) {
   return (
     <Panel
       name={stale ? "run stale" : "run"}
-      title={`${count(run.ended)} of ${plural(run.total, "task")} ended`}
+      title={`${count(run.ended)} of ${plural(run.total, "task")} finished`}
       aside={left_ms !== undefined && `about ${roughDuration(Math.max(1_000, left_ms))} left`}
     >
       <div class="run-bar" aria-hidden="true">

@@ -40,7 +40,7 @@ export function Selection({
     <div class="selection" role="toolbar" aria-label="Selected tasks">
       <span>
         {all ? (
-          "All tasks that match are selected"
+          "All matching tasks are selected"
         ) : (
           <>
             {plural(tasks.length, "task")} selected{" "}

@@ -55,7 +55,7 @@ function Row({
         <Status of={status} />
         {task.verified === false && status === "completed" && <small>not verified</small>}
         {task.paused && <small>circuit paused</small>}
-        {task.waiting?.fault && <small>after a fault of {task.waiting.fault.worker_id}</small>}
+        {task.waiting?.fault && <small>after a fault on {task.waiting.fault.worker_id}</small>}
         {task.waiting?.interruptions && (
           <small>moved back after {task.waiting.interruptions} interruptions</small>
         )}
