@@ -22,7 +22,7 @@ function adviceFor(code: ClientError["code"]): string | undefined {
   switch (code) {
     case "unauthorized":
       return installationOf(process.env.TROIKA_TOKEN_FILE) === undefined
-        ? `Check ${tokenVariable()}`
+        ? `The token came from ${tokenVariable()}`
         : "On an installed host, root's token may work only at this host's address. If it was revoked, run `sudo troika hosts install`";
     case "role-not-allowed":
       return `Set ${tokenVariable() ?? "TROIKA_TOKEN"} to use a different token`;
@@ -47,7 +47,7 @@ function adviceFor(code: ClientError["code"]): string | undefined {
 /** Returns the error's message and our advice, without a final period, for use in a longer message. */
 export function explained({ code, message }: ClientError): string {
   if (code === "unauthorized" && tokenVariable() === undefined)
-    return "the cluster needs a token: set TROIKA_TOKEN";
+    return "this cluster requires a token, so set TROIKA_TOKEN or TROIKA_TOKEN_FILE";
   const fact = printable(message).replace(/\.$/, "");
   const advice = adviceFor(code);
   return advice === undefined ? fact : `${fact}${fact.endsWith("?") ? "" : "."} ${advice}`;

@@ -35,7 +35,7 @@ test("addresses of two clusters fail the check, also if one of them refuses the 
     await expect(check(other.url, one.url)).rejects.toThrow(new RegExp(`${other.url}.*${one.url}`));
     expect(await shown(one.url, other.url)).toMatch(/^unhealthy/);
   }
-  await expect(check(other.url)).rejects.toThrow("Check TROIKA_TOKEN");
+  await expect(check(other.url)).rejects.toThrow("from TROIKA_TOKEN");
 });
 
 test("an address that is down or cut off fails the check, but an older host or other tokens do not", async (context) => {

@@ -140,7 +140,7 @@ describe("npm run deploy", () => {
   const unauthorized = { code: "unauthorized", detail: "this deployment needs a token", retryable: false };
   test.each([
     ["in several scripts", 200, separate, /are in several scripts.*: add --rolling/],
-    ["that needs a token", 401, unauthorized, /there is a cluster at .*: set TROIKA_TOKEN/],
+    ["that needs a token", 401, unauthorized, /there is a cluster at .* set TROIKA_TOKEN/],
   ])(`-- ${SKIP_FLAG} does not separate the replicas of a cluster %s`, async (_, status, body, problem) => {
     const refused = { asked: ["/api/v1/cluster"], sent: 0, problem: expect.stringMatching(problem) };
     expect(await deployTo({ status, body }, SKIP_FLAG)).toEqual(refused);

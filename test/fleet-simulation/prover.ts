@@ -69,7 +69,8 @@ export class SimulatedProver implements Prover {
     const fail = async (ms: number, cause: Cause): Promise<never> => {
       await pause(ms, signal);
       witness.failed(attempt, cause);
-      throw new ProverError(...ERRORS[cause]);
+      const [code, output] = ERRORS[cause];
+      throw new ProverError(code, output, { output });
     };
     this.attempts.add(attempt);
     witness.received(machine);

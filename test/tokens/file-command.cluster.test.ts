@@ -66,11 +66,11 @@ test("a lease survives the rotation of the 70th token, and an old token ends wit
 
   const failure = () => troika("tasks", "--url", url).then(() => "", String);
   vi.stubEnv("TROIKA_TOKEN", operator);
-  await expect.poll(failure, { timeout: 30_000 }).toMatch(/expired at .* Check TROIKA_TOKEN/);
+  await expect.poll(failure, { timeout: 30_000 }).toMatch(/expired at .* from TROIKA_TOKEN/);
   vi.stubEnv("TROIKA_TOKEN_FILE", own);
   expect((await troika("circuits", "--url", url)).output).toContain("merkle");
   writeFileSync(own, operator);
-  expect(await failure()).toContain("Check TROIKA_TOKEN_FILE");
+  expect(await failure()).toContain("from TROIKA_TOKEN_FILE");
   vi.stubEnv("TROIKA_TOKEN_FILE", "");
   vi.stubEnv("TROIKA_TOKEN", "");
   expect(await failure()).toContain("set TROIKA_TOKEN");

@@ -1,5 +1,6 @@
 /** The pool's decisions, one at a time. test/fleet has them in real pools. */
 import { expect, test } from "vitest";
+import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import {
   afterDirective,
   afterRefusal,
@@ -85,4 +86,14 @@ test.each([
   ["proofs that have become much longer", 6, 0, 5_000, 1],
 ])("prefetching is as deep as %s need", (_, before, fetch_ms, proof_ms, depth) => {
   expect(prefetchDepth(before, fetch_ms, proof_ms)).toBe(depth);
+});
+
+test("the prover's output can blame the machine, but the pool's own wording can't", () => {
+  const output = "out of memory";
+  expect(new ProverError("no-proof", "no proof of the circuit out-of-memory-v1").fault).toBe("task");
+  for (const options of [{ output }, { cause: new Error(output) }, { cause: output }])
+    expect(new ProverError("no-proof", "failed", options)).toMatchObject({
+      fault: "machine",
+      lacks: "memory",
+    });
 });

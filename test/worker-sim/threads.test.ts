@@ -278,7 +278,7 @@ describe("RAPIDSNARK", () => {
   test("must be a program when the pool starts", () => {
     expect(readPoolConfiguration({ RAPIDSNARK: process.execPath }).rapidsnark).toBe(process.execPath);
     for (const RAPIDSNARK of [folder, join(folder, "none")]) {
-      expect(() => readPoolConfiguration({ RAPIDSNARK })).toThrow("must be the path of a program");
+      expect(() => readPoolConfiguration({ RAPIDSNARK })).toThrow("must be the path of an executable");
     }
   });
 });

@@ -22,8 +22,10 @@ export function failureOf(
 ): ProverError | undefined {
   const failure = statedFailureOf(ended, command, limit, field);
   if (failure?.fault !== "task") return failure;
-  const judged = (ended.private_words ?? []).map((words) => new ProverError(failure.code, words));
-  return judged.find(({ fault }) => fault === "machine")?.withMessage(failure.message) ?? failure;
+  const judged = (ended.private_words ?? []).map(
+    (words) => new ProverError(failure.code, failure.message, { output: words }),
+  );
+  return judged.find(({ fault }) => fault === "machine") ?? failure;
 }
 
 function statedFailureOf(
@@ -33,17 +35,24 @@ function statedFailureOf(
   field: string,
 ): ProverError | undefined {
   const { code, signal, reason, stopped, stderr } = ended;
-  if (reason !== undefined) return new ProverError("not-started", notStarted(run[0] ?? "", reason, field));
+  if (reason !== undefined)
+    return new ProverError("not-started", notStarted(run[0] ?? "", reason, field), { output: reason });
   if (stopped === "timed-out")
     return new ProverError("timed-out", `The time limit of ${limit} was reached. ${stderr}`);
   if (stopped === "disk-limit") {
-    return new ProverError("disk-limit", `The command wrote more than ${disk_gb} GB ("disk_gb"). ${stderr}`);
+    return new ProverError("disk-limit", `The command wrote more than ${disk_gb} GB ("disk_gb"). ${stderr}`, {
+      output: stderr,
+    });
   }
   if (signal !== null)
-    return new ProverError(`killed-${signal}`, stderr || `The command was killed by ${signal}.`);
+    return new ProverError(`killed-${signal}`, stderr || `The command was killed by ${signal}.`, {
+      output: stderr,
+    });
   if (code === 0) return undefined;
   const message = stderr || `The command exited with code ${code}, and wrote nothing to stderr.`;
-  return new ProverError(code === INPUT_HAS_NO_PROOF ? "invalid-input" : `exit-${code ?? 1}`, message);
+  return new ProverError(code === INPUT_HAS_NO_PROOF ? "invalid-input" : `exit-${code ?? 1}`, message, {
+    output: stderr,
+  });
 }
 
 /** The end of one of an attempt's commands. `field` names that command in the provers file. */

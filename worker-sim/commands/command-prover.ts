@@ -337,6 +337,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     // A script does not notice that the last program of a pipe has failed.
     if (output !== undefined && (await isFullAfter(ended.stderr, place)))
       throw new ProverError("no-proof", `The disk is full, so the result may be truncated. ${ended.stderr}`, {
+        output: ended.stderr,
         fault: "machine",
       });
     const result = await expected.read(ended.stdout);
@@ -346,7 +347,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       ends.push({ ...checked, stdout: "", field: "check" });
       const refusal = failureOf(checked, { ...command, run: command.check }, limit, "check");
       if (refusal !== undefined)
-        throw new ProverError("check-failed", refusal.message, { fault: refusal.fault });
+        throw new ProverError("check-failed", refusal.message, { cause: refusal, fault: refusal.fault });
     }
     const change = command.strict && ended.evidence && (await changeSince(ended.evidence, expected));
     if (change) throw change;

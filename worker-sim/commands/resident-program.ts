@@ -63,7 +63,7 @@ const STOPS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGKILL"];
 function unanswered(stderr: string): ProverError {
   const reason =
     "The program exited with code 0 without responding to its job, so its result may be truncated.";
-  return new ProverError("no-proof", `${reason} ${stderr}`.trim());
+  return new ProverError("no-proof", `${reason} ${stderr}`.trim(), { output: stderr });
 }
 
 /** Resolves when Node has read what a program's pipes hold now. It polls them between any two turns of its event loop. */

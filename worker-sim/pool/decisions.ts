@@ -61,11 +61,11 @@ export interface Blame {
 
 /**
  * Whose fault a failure is.
- * @param message what the prover has printed. Only its fatal error is searched for signs of a machine fault, or its last lines if it has none
+ * @param output what the prover has printed. Only its fatal error is searched for signs of a machine fault, or its last lines if it has none
  * @param stated the cause, if the prover knows it
  */
-export function blame(code: string, message: string, stated?: FailureCause): Blame {
-  const text = blamingText(message);
+export function blame(code: string, output: string, stated?: FailureCause): Blame {
+  const text = blamingText(output);
   const memory = OF_MEMORY.includes(code) || NO_MEMORY.test(text);
   const cause = stated ?? causeOf(code, memory || NO_DISK_OR_GPU.test(text));
   const retryable = cause !== "task" || !FINAL.includes(code);

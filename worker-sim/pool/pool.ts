@@ -335,7 +335,7 @@ export function createPool(options: PoolOptions): Pool {
     if (jobs.size > 0) log("disconnected without the cluster's acknowledgment", { held: jobs.size }, "warn");
     const signal = AbortSignal.timeout(CLOSING_MS);
     await client.workers.remove(worker_id, { retry_for_ms: 0, signal }).catch((error: unknown) => {
-      log("not removed", { error: String(error) }, "warn");
+      log("couldn't deregister the worker", { error: String(error) }, "warn");
     });
   }
 

@@ -75,7 +75,12 @@ async function followList(
     if (circuits === undefined) return;
     const excluded = wanted.filter((name) => !mayUseCircuit(name, { circuits })).join(",");
     if (excluded === "") log("the token is limited to some circuits", { limited_to });
-    else log("the token excludes circuits that this pool could prove", { excluded, limited_to }, "warn");
+    else
+      log(
+        "the token excludes circuits that this pool could prove. To include them, rotate the token with different --circuits and restart the pool",
+        { excluded, limited_to },
+        "warn",
+      );
   }
 
   let reported_unknown = "";

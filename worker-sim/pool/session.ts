@@ -27,7 +27,8 @@ export class PoolRefused extends Error {
   override readonly name = "PoolRefused";
 }
 
-const TOKEN_ADVICE = "The pool needs a prover token, which `troika token NAME prover` creates.";
+const TOKEN_ADVICE =
+  "Create a prover token with `troika token NAME prover`, and give it to the pool, for example in TROIKA_TOKEN.";
 
 function superseded(worker_id: string): PoolRefused {
   return new PoolRefused(

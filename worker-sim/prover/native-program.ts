@@ -62,5 +62,6 @@ export async function execute(
   throw new ProverError(
     exitCode === null ? `killed-${signalCode}` : `exit-${exitCode}`,
     `${title} failed. ${clean(tail.text())}`.trim(),
+    { output: clean(tail.text()) },
   );
 }

@@ -38,6 +38,15 @@ export interface Measured {
   readonly output_file?: string | undefined;
 }
 
+interface ProverErrorOptions extends ErrorOptions {
+  readonly fault?: FailureCause | undefined;
+  /**
+   * What the prover printed, which is searched for signs of a machine fault. Defaults to the message of
+   * `cause`. The error's own message is never searched, so its wording can't change who is blamed.
+   */
+  readonly output?: string;
+}
+
 export class ProverError extends Error {
   override readonly name = "ProverError";
   readonly code: ProverErrorCode;
@@ -48,20 +57,17 @@ export class ProverError extends Error {
   readonly retryable: boolean;
   measured: Measured = {};
 
-  constructor(
-    code: ProverErrorCode,
-    message: string,
-    options: ErrorOptions & { readonly fault?: FailureCause | undefined } = {},
-  ) {
+  constructor(code: ProverErrorCode, message: string, options: ProverErrorOptions = {}) {
     super(message, options);
     this.code = code;
-    const { cause, lacks, retryable } = blame(code, message, options.fault);
+    const { output = String(Object(options.cause).message ?? options.cause ?? "") } = options;
+    const { cause, lacks, retryable } = blame(code, output, options.fault);
     this.fault = cause;
     this.lacks = lacks;
     this.retryable = retryable;
   }
 
-  /** Returns the same failure with another text, from which its cause is not judged again. */
+  /** Returns the same failure with a different message. */
   withMessage(message: string, fault = this.fault): ProverError {
     return Object.assign(new ProverError(this.code, message, { fault }), { lacks: this.lacks });
   }

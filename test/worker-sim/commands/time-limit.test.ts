@@ -11,7 +11,10 @@ test("the words of a command never make its timeout the machine's fault", () => 
     "no CUDA device",
     "No space left",
   ])
-    expect(new ProverError("timed-out", words)).toMatchObject({ fault: "task", lacks: undefined });
+    expect(new ProverError("timed-out", words, { output: words })).toMatchObject({
+      fault: "task",
+      lacks: undefined,
+    });
 });
 
 test.each([

@@ -232,7 +232,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
       "an attempt has ended",
       async () => (await client.tasks.get(task_id)).error,
     );
-    expect(error).toMatch(/^input-unconfirmed: .*another version.* 4 values/);
+    expect(error).toMatch(/^input-unconfirmed: .*different version.* 4 values/);
     await client.tasks.cancel(task_id);
   });
 
@@ -269,7 +269,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
 
   test.each([
     ["no-entry", /no wasm.*"witness"/],
-    ["absent", /could not be started: ENOENT. Correct "witness"/],
+    ["absent", /could not be started: it wasn't found. Correct "witness"/],
   ])("the pool says why it takes no task of %s", async (circuit, reason) => {
     const problem = async () =>
       (await client.workers.get("cpu")).problems?.find((one) => one.circuit === circuit);
