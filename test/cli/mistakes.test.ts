@@ -22,7 +22,7 @@ const run = (line: string, url = cluster.url) =>
   troika(...line.split(" ").map((word) => word.replace("DIR", directory)), "--url", url);
 
 test.each([
-  ["submit merkel {}", 1, /^There is no circuit .*Did you mean "merkle"\? Run `.* circuits`/i],
+  ["submit merkel {}", 1, /^There is no circuit .*did you mean merkle\? Run `.* circuits`/i],
   ["submit merkle input.json", 2, /^input\.json .* @input\.json/],
   ["submit merkle @missing.json", 1, /^missing\.json doesn't exist\.$/],
   ["submit merkle {salt:hunter2}", 2, /single quotes/],

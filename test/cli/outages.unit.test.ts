@@ -39,7 +39,7 @@ test("watch counts only spent attempts against the limit", async () => {
     answering(200, { ...task, status: "in_progress", attempt, attempts_spent });
   const printed = await watched(60_000, proving(2, 1), proving(5, 1), completed);
   expect(printed).toContain("gpu, attempt 2 of 4");
-  expect(printed).toContain("gpu, attempt 5, with 1 of 4 spent");
+  expect(printed).toContain("gpu, attempt 5, with 1 of 4 used");
 });
 
 test("a transfer reports why it repeats a request", async () => {

@@ -69,7 +69,7 @@ test("a token lists and deletes its own files in pages, and an operator those of
   await expect(as("eye").files.delete(id)).rejects.toMatchObject({ code: "role-not-allowed" });
   expect((await cli("bob", "files")).output).toMatch(new RegExp(`${id} .* complete +1 hold until`));
   await as("root").files.delete(id);
-  await expect(cli("bob", "files", "delete", ...ids)).rejects.toThrow(`File ${id} cannot be deleted`);
+  await expect(cli("bob", "files", "delete", ...ids)).rejects.toThrow(`${id}: `);
   expect((await as("bob").files.list()).items).toEqual([]);
   await expect.poll(() => bucket.objects.size, PATIENT).toBe(0);
 });

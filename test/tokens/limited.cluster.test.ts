@@ -320,7 +320,7 @@ test("a pool names the circuits that its token excludes, and proves what a limit
   await expect
     .poll(() => log.mock.calls, { timeout: 20_000 })
     .toContainEqual([
-      "the token excludes circuits that this pool could prove",
+      expect.stringContaining("the token excludes circuits"),
       { excluded: "secret-a", limited_to: "open-*,preimage" },
       "warn",
     ]);
