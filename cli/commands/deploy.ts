@@ -1,6 +1,6 @@
 /**
  * `npm run deploy`: checks the configuration and the running cluster, then runs `wrangler deploy` with the given arguments. With
- * `--rolling` each replica has a script of its own, and they are deployed one after the other. If the script does not exist yet,
+ * `--rolling` each replica has a script of its own, and they are deployed one after the other. If the cluster has no tokens yet,
  * the command also creates a token and a bucket.
  */
 
@@ -22,9 +22,9 @@ import { currentToken, orProblem } from "../connection/target.ts";
 import { requireOwnBucket, warnOfMissingStore } from "../deploy/bucket.ts";
 import { deployRolling } from "../deploy/deploy-rolling.ts";
 import { deployTarget } from "../deploy/deploy-target.ts";
-import { type ReadDeployed, readDeployed } from "../deploy/deployed.ts";
+import { hasTokens, type ReadDeployed, readDeployed } from "../deploy/deployed.ts";
 import { FirstDeployment } from "../deploy/first-deployment.ts";
-import { isBootstrapped, readLayout, requireSameJurisdiction } from "../deploy/layout.ts";
+import { deployedPeers, isBootstrapped, readLayout, requireSameJurisdiction } from "../deploy/layout.ts";
 import { RunningGroup } from "../deploy/running-group.ts";
 import { addressOf, checkRunning, checkScripts, SKIP_FLAG } from "../deploy/running-versions.ts";
 import { withConfiguration } from "../deploy/temporary-configuration.ts";
@@ -32,7 +32,7 @@ import { workersDevToKeep } from "../deploy/workers-dev.ts";
 import { warnOfOtherConfiguration } from "../project/other-configuration.ts";
 import { wranglerPath, wranglerProgram } from "../project/wrangler.ts";
 import { ROOT } from "../system/directories.ts";
-import { print } from "../terminal/output.ts";
+import { print, warn } from "../terminal/output.ts";
 import { configurationOr, requireDeployable } from "../tokens/secrets-file.ts";
 import { scriptsOf } from "../worker/scripts.ts";
 
@@ -162,7 +162,12 @@ export async function deploy({
   const askCloudflare = () => readLayout(read, script, rolling ? replicas : 1);
   // With any of these flags, the user prepares the tokens and the store.
   const known = dry || skip || first || secrets_file !== undefined ? undefined : await askCloudflare();
-  const founding = known && FirstDeployment.of(target, known);
+  const founding = known && (await FirstDeployment.of(target, known, read));
+  // Replicas that share a script may have bootstrapped already, and moving them requires a token.
+  if (founding && rolling && isBootstrapped(known, cluster_id) && !deployedPeers(known, cluster_id))
+    throw new Problem(
+      `${script} was uploaded as a single script, and its setup isn't complete. Deploy once without ${ROLLING_FLAG}, then again with it. Nothing was deployed.`,
+    );
   const isNew = dry || founding !== undefined || (rolling ? first : skip);
   if (!isNew) {
     if (url === undefined)
@@ -191,7 +196,8 @@ export async function deploy({
   if (!dry) requireOwnBucket({ ...target, vars: { ...vars, ...secrets } }, own);
   if (!dry && !founding) warnOfMissingStore({ ...target, vars: { ...vars, ...secrets } }, own);
   // Nobody uses the address of an unfinished first deployment yet.
-  const workers_dev = own && !founding && !deployed ? await workersDevToKeep(root, target) : undefined;
+  const workers_dev =
+    own && (!founding || founding.isAdopted) && !deployed ? await workersDevToKeep(root, target) : undefined;
   // The preparation can change the configuration, so it is read again.
   const { raw: written, args } = founding
     ? await deployTarget(
@@ -224,6 +230,10 @@ export async function deploy({
   } else if (raw === written) await run(["--config", path]);
   else await withConfiguration(path, script, raw, (file) => run(["--config", file]));
   if (founding !== undefined) return founding.finish([...urls]);
+  if (!dry && secrets_file === undefined && ![...layout.existing.values()].some(hasTokens))
+    warn(
+      `${script} has no tokens, so it rejects all requests. To create one, deploy again without ${first ? FIRST_FLAG : SKIP_FLAG}.`,
+    );
   if (!isNew && url !== undefined) await remindOfFinalizing(createClient({ url }).health());
   for (const address of urls)
     console.log(`To check the deployment: TROIKA_TOKEN=… ${commandLine("smoke")} ${address}`);

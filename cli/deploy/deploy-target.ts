@@ -40,6 +40,7 @@ export interface DeployTarget {
   readonly script: string;
   /** Workers Builds has replaced the name that the user chose. */
   readonly is_renamed: boolean;
+  readonly isWorkersBuild: boolean;
   readonly secrets_file: string | undefined;
   /** The flags with which other commands of wrangler use the same configuration and account. */
   readonly account: readonly string[];
@@ -155,6 +156,7 @@ export async function deployTarget(
     environment,
     script,
     is_renamed: script !== chosen,
+    isWorkersBuild: Boolean(process.env.WORKERS_CI || variables.WRANGLER_CI_MATCH_TAG),
     secrets_file: flags["secrets-file"] && resolve(folder, ...flags["secrets-file"]),
     account: ["--config", path, ...written(["cwd", "env", "env-file", "profile"])],
     api: variables,

@@ -13,6 +13,10 @@ export interface Deployed {
   readonly bucket?: string | undefined;
 }
 
+export function hasTokens({ vars, secrets }: Deployed): boolean {
+  return [...Object.keys(vars), ...secrets].some((name) => name.startsWith("TROIKA_TOKENS"));
+}
+
 /** Resolves undefined if there is no such script. */
 export type ReadDeployed = (script: string) => Promise<Deployed | undefined>;
 
@@ -29,13 +33,13 @@ const version = z.object({ resources: z.object({ bindings: z.array(binding).defa
 const NO_SCRIPT = /\[code: (?:10007|10090)\]|has no deployments/;
 
 export function deployedOf(bindings: readonly z.output<typeof binding>[]): Deployed {
-  const of = (wanted: string) => bindings.filter(({ type }) => type === wanted);
+  const of = (...wanted: readonly string[]) => bindings.filter(({ type }) => wanted.includes(type));
   return {
     replicas: of("durable_object_namespace")
       .map(({ name }) => name)
       .filter((name) => /^REPLICA(?:_\d+)?$/.test(name)),
-    vars: Object.fromEntries(of("plain_text").map(({ name, text }) => [name, text ?? ""])),
-    secrets: of("secret_text").map(({ name }) => name),
+    vars: Object.fromEntries(of("plain_text", "json").map(({ name, text }) => [name, text ?? ""])),
+    secrets: of("secret_text", "secrets_store_secret").map(({ name }) => name),
     bucket: of("r2_bucket").find(({ name }) => name === "FILES")?.bucket_name,
   };
 }

@@ -1,6 +1,8 @@
 /**
- * The deployment that creates a script. It saves an operator's token in a folder beside the configuration before anything is sent, and
- * the address only when the cluster is healthy. So a folder without an address belongs to a run that a repeat can continue.
+ * Sets up a cluster whose Worker doesn't exist yet, or was uploaded without tokens by a plain `wrangler deploy`.
+ *
+ * It saves an operator token in a directory next to the configuration before it sends anything, and adds the
+ * address only once the cluster is healthy. A directory without an address therefore marks a run to resume.
  */
 import { hash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
@@ -17,13 +19,42 @@ import { print, shellWord } from "../terminal/output.ts";
 import { randomToken, tokenEntry, writeTokens } from "../tokens/secrets-file.ts";
 import { addBucket, BUCKET_ID_DIGITS, hasStore } from "./bucket.ts";
 import type { DeployTarget } from "./deploy-target.ts";
-import type { Layout } from "./layout.ts";
+import { type Deployed, hasTokens, type ReadDeployed } from "./deployed.ts";
+import { type Layout, readLayout } from "./layout.ts";
 import { RunningGroup } from "./running-group.ts";
 
 const OPERATOR = "admin";
 
 /** A public name for the run that has this token. The script has it in `DEPLOYMENT` until the next deployment. */
 const idOf = (token: string): string => hash("sha256", `deployment ${token}`).slice(0, BUCKET_ID_DIGITS);
+
+/** Whether any of the cluster's scripts has tokens that the run with this ID didn't upload. */
+async function hasOtherTokens(
+  { script, vars }: DeployTarget,
+  layout: Layout,
+  read: ReadDeployed,
+  id: string,
+): Promise<boolean> {
+  const isOther = (deployed: Deployed): boolean => hasTokens(deployed) && deployed.vars.DEPLOYMENT !== id;
+  if ([...layout.existing.values()].some(isOther)) return true;
+  // A plain `wrangler deploy` removes the bindings to a rolling deployment's other scripts, so look for them by name.
+  const { existing } = await readLayout(
+    async (name) => layout.existing.get(name) ?? read(name),
+    script,
+    Number(vars.REPLICAS || 3),
+  );
+  return [...existing.values()].some(isOther);
+}
+
+/** @throws {Problem} if the setup would replace an unrelated Worker */
+function requireTroika({ path }: DeployTarget, { existing }: Layout): void {
+  for (const [name, { replicas }] of existing) {
+    if (replicas.length > 0) continue;
+    throw new Problem(
+      `A Worker named ${name} already exists, but it isn't Troika. Choose another name in ${path}. If that Worker is only a placeholder, replace it with a plain \`wrangler deploy\`, then rerun this command. Nothing was deployed.`,
+    );
+  }
+}
 
 export class FirstDeployment {
   readonly #target: DeployTarget;
@@ -38,30 +69,47 @@ export class FirstDeployment {
     this.#token = token;
   }
 
-  /** Returns undefined if the script exists, unless its last deployment is the unfinished one of this folder. */
-  static of(target: DeployTarget, layout: Layout): FirstDeployment | undefined {
+  /** Returns undefined if the cluster already has tokens, unless they come from this directory's unfinished run. */
+  static async of(
+    target: DeployTarget,
+    layout: Layout,
+    read: ReadDeployed,
+  ): Promise<FirstDeployment | undefined> {
     const folder = join(dirname(target.path), `${target.script}-${OPERATOR}`);
     const names = existsSync(folder) ? readdirSync(folder) : [];
     const isUnfinished = names.includes("token") && !names.includes("url");
     const token = isUnfinished ? readText(join(folder, "token")).trim() : randomToken();
-    if ([...layout.existing.values()].some(({ vars }) => vars.DEPLOYMENT !== idOf(token))) return undefined;
+    const isUploaded = [...layout.existing.values()].some(({ vars }) => vars.DEPLOYMENT !== idOf(token));
+    if (isUploaded && (await hasOtherTokens(target, layout, read, idOf(token)))) return undefined;
+    if (target.isWorkersBuild)
+      throw new Problem(
+        `The first deployment can't run in Workers Builds, because the only operator token would be lost with the build machine. Run \`${commandLine("deploy")}\` once on your own machine, and commit the updated configuration. Then give the build TROIKA_URL and TROIKA_TOKEN. Nothing was deployed.`,
+      );
+    if (isUploaded) requireTroika(target, layout);
     const isOurs = isUnfinished
       ? /^[\w-]{43}$/.test(token)
       : names.every((name) => [GITIGNORE, ".token.partial"].includes(name));
     if (!isOurs)
       throw new Problem(
-        `Nothing was deployed, because this account has no Worker ${target.script}, but ${folder} exists. Check that wrangler uses the right account. For a new cluster, move that folder away.`,
+        `${folder} already exists, but ${isUploaded ? `the Worker ${target.script} has no tokens` : `this account has no Worker named ${target.script}`}. Check that wrangler uses the right account. If it does, move that directory elsewhere, and rerun the command to create a new token. Nothing was deployed.`,
       );
     return new FirstDeployment(target, layout, folder, token);
+  }
+
+  /** Whether something other than this setup uploaded the Worker. */
+  get isAdopted(): boolean {
+    const own = this.#layout.existing.get(this.#target.script);
+    return own !== undefined && !hasTokens(own);
   }
 
   /** Saves the token, and adds a bucket. Returns further arguments for wrangler. */
   async prepare(root: string, jurisdiction: string | undefined): Promise<readonly string[]> {
     const [secrets, id] = [join(this.#folder, "tokens.json"), idOf(this.#token)];
     await orProblem("Nothing was deployed", this.#save(secrets));
-    print(`This is the first deployment. The operator's token is in ${this.#folder}.`);
-    if (!hasStore(this.#target)) await addBucket(root, this.#target, id, jurisdiction);
+    print(`Setting up a new cluster. Its operator token is in ${this.#folder}.`);
     const { existing, replicas } = this.#layout;
+    if (!hasStore(this.#target) && !existing.get(this.#target.script)?.secrets.includes("S3_URL"))
+      await addBucket(root, this.#target, id, jurisdiction);
     // The upload would replace tokens that were uploaded after an interruption.
     const haveTokens = [...existing.values()].filter((script) => script.secrets.includes("TROIKA_TOKENS"));
     return [

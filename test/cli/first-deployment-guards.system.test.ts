@@ -1,9 +1,9 @@
 /** What the first deployment must never do to a cluster that exists. No cluster runs here. */
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { deploy } from "../../cli/commands/deploy.ts";
-import type { Deployed } from "../../cli/deploy/deployed.ts";
+import { type Deployed, deployedOf } from "../../cli/deploy/deployed.ts";
 import { openProject } from "../support/cloudflare-project.ts";
 import { troika } from "./in-process.ts";
 
@@ -76,4 +76,33 @@ test.for([
 ] as const)("a Worker with an added bucket is deployed with %s", LONG, async ([, bucket, outcome]) => {
   const { attempt } = await projectWith(bucket);
   await expect(attempt({ ...RUNNING, bucket: OWN }, SKIP)).rejects.toThrow(outcome);
+});
+
+const BARE: Deployed = { ...RUNNING, secrets: [] };
+const withBinding = (type: string, name: string) =>
+  deployedOf([
+    { type: "durable_object_namespace", name: "REPLICA" },
+    { type, name },
+  ]);
+
+test.for<[string, Record<string, Deployed>, string, string[]?]>([
+  ["a numbered secret", { troika: withBinding("secret_text", "TROIKA_TOKENS_2") }, "TROIKA_URL"],
+  ["tokens in a variable", { troika: withBinding("plain_text", "TROIKA_TOKENS") }, "TROIKA_URL"],
+  ["tokens in a JSON variable", { troika: withBinding("json", "TROIKA_TOKENS") }, "TROIKA_URL"],
+  ["tokens in an unbound script", { troika: BARE, "troika-3": RUNNING }, "TROIKA_URL"],
+  ["an unrelated Worker", { troika: { ...BARE, replicas: [] } }, "isn't Troika"],
+  ["a single script under --rolling", { troika: BARE }, "once without --rolling", ["--rolling"]],
+])("the setup doesn't take over %s", LONG, async ([, scripts, reason, args = []]) => {
+  const { root, calls } = await openProject("tiny");
+  await expect(deploy({ root, args, deployed: async (name) => scripts[name] })).rejects.toThrow(reason);
+  expect([calls, existsSync(join(root, "troika-admin"))]).toEqual([[], false]);
+});
+
+test("Workers Builds can update a cluster, but creates nothing for a new one", LONG, async () => {
+  const { root, account, attempt } = await projectWith(undefined);
+  vi.stubEnv("WORKERS_CI", "1");
+  for (const deployed of [undefined, BARE, { ...BARE, replicas: [] }])
+    await expect(attempt(deployed)).rejects.toThrow("can't run in Workers Builds");
+  expect([account.buckets.size, existsSync(join(root, "troika-admin"))]).toEqual([0, false]);
+  await expect(attempt(RUNNING, SKIP)).rejects.toThrow("uploads");
 });

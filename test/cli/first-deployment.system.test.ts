@@ -1,11 +1,12 @@
-/** `troika deploy` without a flag, for a script that does not exist yet. */
+/** `troika deploy` without a flag, for a cluster that has no tokens yet. */
 import { exec, execFileSync } from "node:child_process";
 import { existsSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test, vi } from "vitest";
-import { wranglerProgram } from "../../cli/project/wrangler.ts";
+import { askWrangler, wranglerProgram } from "../../cli/project/wrangler.ts";
 import { createClient } from "../../src/client/index.ts";
+import { TOKENS } from "../support/cloudflare-api.ts";
 import { addressOf, type CloudflareProject, openProject } from "../support/cloudflare-project.ts";
 import { troika } from "./in-process.ts";
 
@@ -105,13 +106,13 @@ test(
     }
     expect([account.scripts.size, read("wrangler.toml")]).toEqual([0, plain]);
     account.refusal = () => undefined;
-    account.scripts.set("shared", [{ type: "durable_object_namespace", name: "REPLICA" }]);
+    account.scripts.set("shared", [{ type: "durable_object_namespace", name: "REPLICA" }, TOKENS]);
     await expect(deploy("--name", "shared")).rejects.toThrow("set TROIKA_URL");
     const { errors } = await deploy("--name", "shared", "--skip-version-check");
     expect(errors).toMatch(/has no file store.*wrangler r2 bucket create/s);
 
     const before = readdirSync(root);
-    await deploy("--name", "by-hand", "--skip-version-check");
+    expect((await deploy("--name", "by-hand", "--skip-version-check")).errors).toContain("has no tokens");
     expect([readdirSync(root), account.variables("by-hand").TROIKA_TOKENS]).toEqual([before, undefined]);
 
     await deploy();
@@ -146,3 +147,11 @@ test(
     expect(uploads.map(({ script }) => script)).toEqual(scripts);
   },
 );
+
+test("completes the setup after a plain wrangler deploy", LONG, async () => {
+  const project = await openProject("tiny");
+  await askWrangler(project.root, ["deploy", "--config", "wrangler.toml"]);
+  await project.deploy();
+  await expectOperator(project);
+  expect([bucketOf(project, "troika")]).toEqual([...project.account.buckets]);
+});

@@ -21,6 +21,8 @@ export interface Binding {
   readonly bucket_name?: string;
 }
 
+export const TOKENS: Binding = { type: "secret_text", name: "TROIKA_TOKENS" };
+
 /** What the account has. A test can read it, and can make calls fail. */
 export class Account {
   readonly scripts = new Map<string, readonly Binding[]>();
@@ -66,10 +68,10 @@ export async function startApi(
 ): Promise<readonly ApiCall[]> {
   const calls: ApiCall[] = [];
   for (const [script, names] of Object.entries(bindings))
-    account.scripts.set(
-      script,
-      names.map((name) => ({ type: "durable_object_namespace", name })),
-    );
+    account.scripts.set(script, [
+      ...names.map((name) => ({ type: "durable_object_namespace", name })),
+      ...(names.length > 0 ? [TOKENS] : []),
+    ]);
   /** A number is the code of an error. */
   function resultOf({ method, script, part, body }: ApiCall, url: string): unknown {
     if (url.endsWith("/r2/buckets") && method === "POST") {

@@ -47,7 +47,7 @@ function deployment(url: string): Promise<string> {
   vi.stubEnv("TROIKA_URL", url);
   const root = join(import.meta.dirname, "../..");
   const deployed = async (script: string) =>
-    script === "troika" ? { replicas: ["REPLICA"], vars: {}, secrets: [] } : undefined;
+    script === "troika" ? { replicas: ["REPLICA"], vars: {}, secrets: ["TROIKA_TOKENS"] } : undefined;
   return printedBy(() => deploy({ root, args: [], wrangler: async () => [], deployed })).finally(() =>
     vi.unstubAllEnvs(),
   );
