@@ -2,7 +2,8 @@
 
 import { createReadStream, createWriteStream } from "node:fs";
 import { mkdtemp, open, rm } from "node:fs/promises";
-import { availableParallelism, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
+import { usableCores } from "../../process/cgroup.ts";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
@@ -117,7 +118,7 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
     const ofVersion = `${source.given} was compiled by Noir ${program.noir_version}`;
     const crs = options.crs === undefined ? undefined : await crsIn(options.crs);
     const { signal } = interrupted;
-    const setting = { target, program: source.path, crs, cores: availableParallelism(), signal };
+    const setting = { target, program: source.path, crs, cores: usableCores(), signal };
     const bb = await openBb({ ...setting, directory: await folder() });
     process.once("SIGINT", interrupt);
     const points = await withProgress(`Counting the gates of ${source.given}`, bb.countPoints).catch(

@@ -1,9 +1,10 @@
 /** The default threads of a pool on machines of every shape, such as a small container on a large host. */
+import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { afterEach, expect, test, vi } from "vitest";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { allowedMemory, Machine } from "../../worker-sim/pool/machine.ts";
+import { allowedMemory, Machine, presentMemory } from "../../worker-sim/pool/machine.ts";
 import { affordableCores, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 
 afterEach(() => {
@@ -11,7 +12,16 @@ afterEach(() => {
   syncBuiltinESMExports();
 });
 
-function poolOn(cores: number, bytes: number, env = {}) {
+const { readFileSync } = fs;
+
+/** @param kernelFiles replaces everything in /proc and /sys */
+function poolOn(cores: number, bytes: number, env = {}, kernelFiles: Record<string, string> = {}) {
+  vi.spyOn(fs, "readFileSync").mockImplementation((path, options) => {
+    if (!/^\/(proc|sys)\//.test(String(path))) return readFileSync(path, options);
+    const text = kernelFiles[String(path)];
+    if (text === undefined) throw new Error("ENOENT");
+    return `${text}\n`;
+  });
   vi.spyOn(os, "availableParallelism").mockReturnValue(cores);
   vi.spyOn(os, "totalmem").mockReturnValue(1e12);
   vi.spyOn(process, "constrainedMemory").mockReturnValue(bytes);
@@ -63,4 +73,33 @@ test.each([
   ],
 ])("a refusal names figures that add up, and what to change, with %j", (env, bytes, message) => {
   expect(() => poolOn(24, 2 ** 31, env).machine.assertFits(proofOf(bytes))).toThrow(message);
+});
+
+const v1 = (root: string, quota: number) => ({
+  "/proc/self/cgroup": "5:cpuset:/\n4:cpu,cpuacct:/docker/a b\n3:memory:/docker/a b\n0::/",
+  "/proc/self/mountinfo": ["cpuset", "cpu,cpuacct", "memory"]
+    .map((name) => `37 36 0:33 ${root} /sys/fs/cgroup/${name} ro master:9 - cgroup cgroup rw,${name}`)
+    .join("\n"),
+  "/sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us": String(quota),
+  "/sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us": "100000",
+  "/sys/fs/cgroup/memory/memory.limit_in_bytes": String(64e9),
+});
+const v2 = (parent: string, own: string) => ({
+  "/proc/self/cgroup": "0::/pod/pool",
+  "/proc/self/mountinfo": "46 36 0:42 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw,nsdelegate",
+  "/sys/fs/cgroup/pod/cpu.max": `${parent} 100000`,
+  "/sys/fs/cgroup/pod/pool/cpu.max": `${own} 100000`,
+  "/sys/fs/cgroup/pod/memory.max": String(64e9),
+  "/sys/fs/cgroup/pod/pool/memory.max": "max",
+});
+
+test.for([
+  ["a v1 quota in Docker", v1("/docker/a\\040b", 800_000), 8],
+  ["a fractional v1 quota on an ancestor", v1("/", 765_000), 7],
+  ["v1 without a quota", v1("/", -1), 96],
+  ["a v2 quota below one core", v2("max", "50000"), 1],
+  ["a lower v2 quota on the parent", v2("400000", "800000"), 4],
+  ["v2 without a quota", v2("max", "max"), 96],
+] as const)("a pool on a 96-core host finds its cores and memory under %s", ([, files, cores]) => {
+  expect([poolOn(96, 0, {}, files).threads, presentMemory()]).toEqual([cores, 64e9]);
 });

@@ -1,5 +1,5 @@
 /** What the environment tells a pool, and that a wrong value is one sentence with name, value and what is allowed. */
-import { availableParallelism } from "node:os";
+import { usableCores } from "../../process/cgroup.ts";
 import { expect, test } from "vitest";
 import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
@@ -9,7 +9,7 @@ test("the defaults are the local router, a unique name and one thread per core",
   const { worker_id, ...rest } = readPoolConfiguration({ MEMORY_GB: "1000" });
   expect(rest).toEqual({
     urls: ["http://localhost:8080"],
-    threads: availableParallelism(),
+    threads: usableCores(),
     memory_gb: 1_000,
   });
   expect(identifier.safeParse(worker_id).success).toBe(true);

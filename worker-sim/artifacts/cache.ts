@@ -12,7 +12,7 @@
 
 import { randomUUID } from "node:crypto";
 import { rmSync } from "node:fs";
-import { chmod, cp, link, mkdtemp, rename, rm, truncate, utimes, writeFile } from "node:fs/promises";
+import { chmod, cp, mkdtemp, rename, rm, truncate, utimes, writeFile } from "node:fs/promises";
 import { dirname, join, parse } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
@@ -21,6 +21,7 @@ import { removeAfterExit } from "../../process/remove-after-exit.ts";
 import { type Fetching, unlessCrawling } from "./crawl.ts";
 import { type Artifact, type FetchOptions, fetchFile, hashOf } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
+import { hardLink } from "./links.ts";
 import { ArtifactProblem, withName } from "./problem.ts";
 import {
   DERIVED_PREFIX,
@@ -228,7 +229,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
 
   /** Makes a hard link from `files` to this pool's own directory. */
   function pin(sha256: string): Promise<boolean> {
-    return link(join(files, sha256), join(held, sha256)).then(() => true, isMissing);
+    return hardLink(join(files, sha256), join(held, sha256)).then(() => true, isMissing);
   }
 
   /** The part that this pool may write to, or undefined while another pool downloads the same file. */
@@ -285,7 +286,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
       own_parts.add(part);
       try {
         await fetchCircuitFile(artifact, part);
-        await link(part, path);
+        await hardLink(part, path);
         await rename(part, file);
         await chmod(path, 0o400);
         await utimes(path, new Date(), UNCHANGED);

@@ -6,6 +6,7 @@
  */
 import { EventEmitter, once } from "node:events";
 import { totalmem } from "node:os";
+import { cgroupMemoryLimit } from "../../process/cgroup.ts";
 import { lockOneOf } from "../commands/machine-locks.ts";
 import { ProverError } from "../prover/prover-error.ts";
 
@@ -14,7 +15,7 @@ const USABLE_SHARE = 0.8;
 
 /** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
 export function presentMemory(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  return Math.min(totalmem(), cgroupMemoryLimit(), process.constrainedMemory() || Infinity);
 }
 
 export interface MachineLimits {

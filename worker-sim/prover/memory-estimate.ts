@@ -1,7 +1,7 @@
 // Upper estimates of the memory that a pool's threads and their proofs take. `bench/provers/memory.ts` compares them with measured peaks.
 
 import { open, stat } from "node:fs/promises";
-import { availableParallelism } from "node:os";
+import { usableCores } from "../../process/cgroup.ts";
 import type { Demand } from "../pool/machine.ts";
 import { GROTH16_SECTION, type ProvingKey, readProvingKey, withSections } from "./binary-files.ts";
 import { initialMemoryBytes } from "./calculator-code.ts";
@@ -49,7 +49,7 @@ const CALCULATOR_STACK_BYTES = 16e6;
 const CALCULATOR_HEAD_BYTES = 1e6;
 
 /** How many cores a proof's threads use by default. A small container on a large host has memory for few helpers. */
-export function affordableCores(memory_bytes: number, cores: number = availableParallelism()): number {
+export function affordableCores(memory_bytes: number, cores: number = usableCores()): number {
   const room = Math.min(HELPERS_SHARE * memory_bytes, FIXED_SHARE * memory_bytes - fixedBytes(1, 1) - 1);
   return Math.min(cores, 1 + Math.max(0, Math.floor(room / HELPER_BYTES)));
 }
@@ -57,7 +57,7 @@ export function affordableCores(memory_bytes: number, cores: number = availableP
 /** How many proving threads a pool has by default: one for each core, as far as the memory allows. */
 export function affordableThreads(memory_bytes: number, proof_cores = affordableCores(memory_bytes)): number {
   const room = FIXED_SHARE * memory_bytes - fixedBytes(0, proof_cores) - 1;
-  return Math.min(availableParallelism(), Math.max(1, Math.floor(room / THREAD_BYTES)));
+  return Math.min(usableCores(), Math.max(1, Math.floor(room / THREAD_BYTES)));
 }
 
 /** What the pool's process takes when all its threads and helpers have worked, and no proof runs. */

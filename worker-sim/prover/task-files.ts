@@ -1,11 +1,13 @@
 /** The files of one attempt that its lease names. */
 
 import { createHash } from "node:crypto";
-import { link, mkdir } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { FILE_EXTENSION, FILE_NAME } from "../../src/proofs/systems/fields.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
+import { hardLink } from "../artifacts/links.ts";
 import { decryptInPlace } from "../sealed/files.ts";
+import { asMissingFiles } from "./missing-files.ts";
 import { fetchParentResult } from "./parent-results.ts";
 import { ProverError } from "./prover-error.ts";
 import { fetchInput } from "./registered-circuit.ts";
@@ -77,6 +79,6 @@ function ofParent(error: unknown, name: string, parent: string): unknown {
 /** The second name is a hard link, because some provers resolve a symbolic one before they look at the name. */
 async function secondName(path: string, directory: string, name: string): Promise<string> {
   await mkdir(join(directory, NAMED_FOLDER), { recursive: true, mode: 0o700 });
-  await link(path, join(directory, NAMED_FOLDER, name));
+  await hardLink(path, join(directory, NAMED_FOLDER, name)).catch(asMissingFiles);
   return join(directory, NAMED_FOLDER, name);
 }

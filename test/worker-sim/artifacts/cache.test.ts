@@ -10,6 +10,7 @@ import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../../src/client/index.ts";
 import { type Artifact, type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
+import { fetchTaskFiles } from "../../../worker-sim/prover/task-files.ts";
 import { type FileServer, startFileServer } from "./file-server.ts";
 
 const MB = 1 << 20;
@@ -297,4 +298,25 @@ test.each([
     throw new Error(reason);
   });
   await expect(placing).rejects.toThrow(`file trace: ${expected}`);
+});
+
+test("on a volume without hard links, the error names the requirement and blames the machine", async () => {
+  const link = vi.spyOn(disk, "link").mockImplementation(async (existing) => {
+    await disk.stat(existing);
+    throw Object.assign(new Error("EIO: i/o error"), { code: "EIO" });
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    link.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const [cache, file] = [await cacheOf(), serve("/a.zkey", 100)];
+  const explained = { fault: "machine", message: expect.stringMatching(/ARTIFACTS_DIR.*hard links/) };
+  await expect(cache.take(file)).rejects.toMatchObject(explained);
+  const job = { circuit: "job", task_id: "a", input: {}, files: { data: { ...file, extension: ".bin" } } };
+  const fetched = cache.attempt((place) => fetchTaskFiles(cache, job, place, new AbortController().signal));
+  await expect(fetched).rejects.toMatchObject({ ...explained, code: "files-missing" });
+  link.mockRestore();
+  syncBuiltinESMExports();
+  expect(readFileSync(await cache.take(file))).toEqual(file.content);
 });

@@ -2,8 +2,10 @@
  * The native bb. Where its folder has too few points of the CRS, bb downloads more, and no flag forbids that. So with a CRS of
  * the circuit's own, the points are counted before any command that needs them.
  */
-import { mkdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
+import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { symbolicLink } from "../../artifacts/links.ts";
+import { asMissingFiles } from "../missing-files.ts";
 import { numbersIn, RESERVED_ROWS, TARGETS, type Target } from "../../../src/proofs/systems/noir/format.ts";
 import { execute } from "../native-program.ts";
 import { ProverError } from "../prover-error.ts";
@@ -55,11 +57,11 @@ function withoutNumbers(stderr: string): string {
 export async function openBb({ target, program, crs, directory, cores, signal }: BbOptions): Promise<Bb> {
   const at = (name: string): string => resolve(directory, name);
   // bb chooses its parser by the extension.
-  await symlink(resolve(program), at("program.json"));
+  await symbolicLink(resolve(program), at("program.json")).catch(asMissingFiles);
   if (crs !== undefined) {
     // bb writes a lock file beside the points.
     await mkdir(at("crs"));
-    await symlink(resolve(crs), join(at("crs"), CRS_FILE));
+    await symbolicLink(resolve(crs), join(at("crs"), CRS_FILE)).catch(asMissingFiles);
   }
   const native = {
     title: "bb",

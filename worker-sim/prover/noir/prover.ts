@@ -1,5 +1,5 @@
 /** Proves Noir programs: a thread calculates the witness with noir_js, and the native bb makes the proof. */
-import { availableParallelism } from "node:os";
+import { usableCores } from "../../../process/cgroup.ts";
 import { join } from "node:path";
 import {
   BB_FORMAT,
@@ -63,7 +63,7 @@ export function noirJobOf(
 }
 
 /** @param cores the number of cores that the proofs share */
-export function createNoirProver(run: Threads["run"], cores: number = availableParallelism()): ProveNoir {
+export function createNoirProver(run: Threads["run"], cores: number = usableCores()): ProveNoir {
   /**
    * The keys are kept by `vk_hash` and the paths of the circuit's files, which contain their hashes. The first proof counts the CRS
    * and computes the key, whose hash shows that the program and this bb belong to the definition.

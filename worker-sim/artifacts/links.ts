@@ -1,0 +1,23 @@
+/** Creates links in ARTIFACTS_DIR, and explains the failure on a volume that doesn't support them. */
+import { link, symlink } from "node:fs/promises";
+import { ArtifactProblem } from "./problem.ts";
+
+/** Network and FUSE file systems disagree on how to report this. */
+const UNSUPPORTED: readonly unknown[] = ["EIO", "EPERM", "ENOTSUP", "ENOSYS", "EXDEV", "EMLINK"];
+
+function explain(kind: string, cause: NodeJS.ErrnoException): never {
+  if (!UNSUPPORTED.includes(cause.code)) throw cause;
+  throw new ArtifactProblem(
+    "ARTIFACTS_DIR",
+    `couldn't create a ${kind} link (${cause.code}). This directory must support ${kind} links, which many shared volumes don't. Use a local disk instead.`,
+    { cause },
+  );
+}
+
+export function hardLink(existing: string, path: string): Promise<void> {
+  return link(existing, path).catch((error) => explain("hard", error));
+}
+
+export function symbolicLink(target: string, path: string): Promise<void> {
+  return symlink(target, path).catch((error) => explain("symbolic", error));
+}
