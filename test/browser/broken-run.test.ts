@@ -72,6 +72,15 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
     expect(await page.locator("main").textContent()).not.toMatch(/about .* left/);
   });
 
+  test("on a phone, a circuit's error uses the full width", async () => {
+    const viewport = page.viewportSize();
+    await page.setViewportSize({ width: 390, height: 800 });
+    await page.goto("/dashboard#/circuits");
+    const box = await page.locator(".circuit-list .reason").boundingBox();
+    if (viewport !== null) await page.setViewportSize(viewport);
+    expect(box?.width).toBeGreaterThan(300);
+  });
+
   test("the pool and the worker of its command are failing", async () => {
     await page.goto("/dashboard#/provers");
     await page.getByText("It has ended 10 of these tasks").waitFor();

@@ -35,6 +35,8 @@ describe.skipIf(browserMissing() !== undefined)("the files on the dashboard", ()
     await page.getByRole("button", { name: "Delete", exact: true }).click();
     await page.getByRole("button", { name: "Delete the file" }).click();
     await page.getByText("1 hold").waitFor({ state: "detached" });
+    await page.setViewportSize({ width: 390, height: 700 });
+    expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(390);
     expect((await files.list()).items).toMatchObject([{ file_id: used.file_id }]);
     expect(await page.locator("td a").getAttribute("href")).toBe(`#/tasks/${task_id}`);
   });
