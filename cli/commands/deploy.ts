@@ -65,16 +65,16 @@ export function checked(
   const { faults, bench } = configuration;
   if (faults)
     throw new Problem(
-      "FAULTS is on, so clients could stop replicas: remove it from the configuration before you deploy.",
+      "FAULTS is on, so clients could stop replicas. Remove it from the configuration before you deploy.",
     );
   if (bench)
     throw new Problem(
-      "BENCH is on, so the coordinator would accept empty proofs: remove it from the configuration before you deploy.",
+      "BENCH is on, so the cluster would accept empty proofs. Remove it from the configuration before you deploy.",
     );
   const exposed = Object.keys(vars).find((name) => SECRET.test(name) && vars[name] !== "");
   if (exposed !== undefined)
     throw new Problem(
-      `${exposed} is a variable, and it must be a secret: remove it from the configuration, and put it into the --secrets-file.`,
+      `${exposed} must be a secret, not a plain variable. Move it from the configuration to a file, and pass that file with --secrets-file.`,
     );
   return configuration;
 }
@@ -103,7 +103,7 @@ function runWrangler(root: string): Wrangler {
       });
       const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
       if (code !== 0)
-        throw new Problem(`wrangler ended with ${signal ?? `exit code ${code}`}: see its output above.`);
+        throw new Problem(`wrangler failed with ${signal ?? `exit code ${code}`}. See its output above.`);
       return targets(output);
     } finally {
       rmSync(scratch, { recursive: true, force: true });
@@ -115,7 +115,9 @@ function runWrangler(root: string): Wrangler {
 function requireStoreKeys(given: Readonly<Record<string, unknown>>, deployed: readonly string[]): void {
   const lacking = S3_KEYS.find((name) => !given[name] && !deployed.includes(name));
   if (given.S3_URL && lacking !== undefined)
-    throw new Problem(`${lacking} is not set, but S3_URL needs it: put it into the --secrets-file.`);
+    throw new Problem(
+      `${lacking} is not set, but S3_URL needs it. Add it to the file that you pass with --secrets-file.`,
+    );
 }
 
 /** Checks the token's role before the first script is deployed, because only an operator can hand leadership over in the middle. */
@@ -124,12 +126,12 @@ async function requireOperator(client: Client): Promise<void> {
   const { role } = (await client.session().catch(ignoring("not-found"))) ?? {};
   if (role === undefined || role === "operator") return;
   throw new Problem(
-    `Nothing was deployed, because ${ROLLING_FLAG} needs an operator's token, and TROIKA_TOKEN has the role ${role}.`,
+    `${ROLLING_FLAG} requires an operator token, but yours has the ${role} role. Set TROIKA_TOKEN to an operator token. Nothing was deployed.`,
   );
 }
 
 const ADDRESS_UNKNOWN =
-  "The address of the running cluster is not known, so its versions cannot be checked: set TROIKA_URL to its address.";
+  "To check that this release can read the running cluster's data, set TROIKA_URL to its address and TROIKA_TOKEN to one of its tokens.";
 
 export async function deploy({
   root,
@@ -174,7 +176,7 @@ export async function deploy({
       throw new Problem(
         known === undefined
           ? `${ADDRESS_UNKNOWN} For the first deployment, add ${rolling ? FIRST_FLAG : SKIP_FLAG} instead.`
-          : `${ADDRESS_UNKNOWN} If the cluster does not answer, add ${SKIP_FLAG}.`,
+          : `${ADDRESS_UNKNOWN} If the cluster is down and you know that this release is compatible, add ${SKIP_FLAG}.`,
       );
     if (!skip)
       console.log(await checkRunning(url, currentToken(), { args: target.args, rolling: rolling === true }));
@@ -184,15 +186,17 @@ export async function deploy({
   const own = layout.existing.get(script);
   if (target.is_renamed && own?.replicas.length === 0)
     throw new Problem(
-      `Nothing was deployed, because with WRANGLER_CI_OVERRIDE_NAME wrangler would replace the Worker ${script}, which is not Troika. Give Troika a build of its own, or add --name ${script} to replace that Worker.`,
+      `WRANGLER_CI_OVERRIDE_NAME is set, so wrangler would replace the Worker ${script}, which isn't Troika. Create a separate build for Troika. If you do want to replace that Worker, add --name ${script}. Nothing was deployed.`,
     );
   if (!dry) requireStoreKeys({ ...vars, ...secrets }, own?.secrets ?? []);
   if (!rolling && layout.replicas > 1 && !dry)
     throw new Problem(
-      `Nothing was deployed, because the replicas of ${script} are in several scripts, and they would lose each other: add ${ROLLING_FLAG}.`,
+      `The replicas of ${script} are in several scripts, and deploying only one would disconnect them. To update them all, add ${ROLLING_FLAG}. Nothing was deployed.`,
     );
   if (rolling && first && isBootstrapped(layout, cluster_id))
-    throw new Problem(`The cluster ${cluster_id} is deployed already: deploy without ${FIRST_FLAG}.`);
+    throw new Problem(
+      `The cluster ${cluster_id} already exists. To update it, deploy without ${FIRST_FLAG}.`,
+    );
   if (!dry) requireOwnBucket({ ...target, vars: { ...vars, ...secrets } }, own);
   if (!dry && !founding) warnOfMissingStore({ ...target, vars: { ...vars, ...secrets } }, own);
   // Nobody uses the address of an unfinished first deployment yet.
@@ -222,7 +226,7 @@ export async function deploy({
     const group = client && new RunningGroup(client);
     const say = (line: string) => console.log(line);
     await orProblem(
-      "The deployment stopped, and can be repeated",
+      "The deployment is incomplete. Rerun the command to continue",
       deployRolling({ raw, path, ...layout, cluster_id, group, dry, wrangler: run, say }),
     );
     const names = scriptsOf(script, layout.replicas).map(({ name }) => name);

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { parse, stringify } from "smol-toml";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { Problem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import { askWrangler } from "../project/wrangler.ts";
 import { print, shellWord, warn } from "../terminal/output.ts";
 import type { DeployTarget } from "./deploy-target.ts";
@@ -41,11 +42,11 @@ export function requireOwnBucket(target: DeployTarget, deployed: Deployed | unde
   if (configured === deployed?.bucket) return;
   if (owner !== undefined && owner !== stemOf(script))
     throw new Problem(
-      `Nothing was deployed, because the bucket ${configured} belongs to the Worker ${owner}, and two clusters would delete each other's files. Deploy ${script} with --config and a copy of ${path} that has no r2_buckets.`,
+      `The bucket ${configured} belongs to the Worker ${owner}, and two clusters would delete each other's files. Deploy ${script} with --config and a copy of ${path} that has no r2_buckets. Nothing was deployed.`,
     );
   if ((owner !== undefined || !hasStore(target)) && ADDED_NAME.test(deployed?.bucket ?? ""))
     throw new Problem(
-      `Nothing was deployed, because ${script} would lose its files: ${path} lacks the bucket ${deployed?.bucket}. Use the configuration of the first deployment, or name that bucket in r2_buckets with the binding FILES.`,
+      `${script} would lose its files, because ${path} doesn't list the bucket ${deployed?.bucket}. Use the configuration from the first deployment, or add that bucket to r2_buckets with the binding FILES. Nothing was deployed.`,
     );
 }
 
@@ -88,19 +89,19 @@ export async function addBucket(
     const { stderr = "", message } = error as Error & { readonly stderr?: string };
     if (stderr.includes(NO_SUBSCRIPTION))
       throw new Problem(
-        "Nothing was deployed, because this account has no R2 subscription, and Troika needs a bucket for circuits and files. Enable R2 in the Cloudflare dashboard, then rerun the command.",
+        "This account has no R2 subscription, and Troika needs a bucket for circuits and files. Enable R2 in the Cloudflare dashboard, then rerun the command. Nothing was deployed.",
       );
     if (!stderr.includes(OWNED_ALREADY))
       throw new Problem(
-        `Nothing was deployed, because wrangler could not create the bucket ${bucket_name}:\n${stderr.trim() || message}`,
+        `wrangler could not create the bucket ${bucket_name}:\n${stderr.trim() || message}\nNothing was deployed.`,
       );
   }
   await configure(target, { binding: "FILES", bucket_name, ...(jurisdiction && { jurisdiction }) }).catch(
     (error: Error) => {
       throw new Problem(
-        `Nothing was deployed, because ${target.path} cannot be changed: add the bucket ${bucket_name} to its r2_buckets with the binding FILES, and repeat the command.\n${error.message}`,
+        `Couldn't update the configuration:\n${describeError(error, target.path)}\nAdd the bucket ${bucket_name} to its r2_buckets with the binding FILES, then rerun the command. Nothing was deployed.`,
       );
     },
   );
-  print(`The bucket ${bucket_name} stores the files. It was added to ${target.path}: commit that file.`);
+  print(`Created the bucket ${bucket_name}, and added it to ${target.path}. Commit that change.`);
 }

@@ -71,7 +71,7 @@ async function deployEach(
     const successor = [...places].find(([, address]) => address !== script.binding)?.[0];
     if (places.get(now ?? "") === script.binding && successor !== undefined) {
       await group.handOver(successor);
-      options.say(`${successor} leads now`);
+      options.say(`${successor} is now the leader`);
     }
     await send(options, script, scripts, vars);
     const restarted = [...places].flatMap(([name, address]) => (address === script.binding ? [name] : []));

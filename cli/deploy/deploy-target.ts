@@ -55,7 +55,7 @@ function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly 
   const [unread, rest, flags]: [string[], string[], Flags] = [[...args], [], {}];
   for (let arg = unread.shift(); arg !== undefined; arg = unread.shift()) {
     if (/^-(?:[ce][^=]|[a-z]+[ce]\b)|^--$/.test(arg))
-      throw new UsageProblem(`"${arg}" is ambiguous: write each flag in full, like --env staging.`);
+      throw new UsageProblem(`"${arg}" is ambiguous. Write each flag in full, as in --env staging.`);
     const [, written = "", inline] = /^--?([\w-]+)(?:=(.*))?$/s.exec(arg) ?? [];
     const name = ALIASES[written] ?? written.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
     const flag = FLAGS.find((known) => known === name);
@@ -68,7 +68,7 @@ function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly 
     while ((isList || values.length === 0) && unread[0]?.startsWith("-") === false)
       values.push(...unread.splice(0, 1));
     if (values.length === 0) throw new UsageProblem(`--${flag} needs a value.`);
-    if (!isList && flag in flags) throw new UsageProblem(`--${flag} is given twice.`);
+    if (!isList && flag in flags) throw new UsageProblem(`--${flag} can only be used once.`);
     flags[flag] = [...(flags[flag] ?? []), ...values];
   }
   return { flags, rest };
@@ -96,15 +96,15 @@ async function variablesIn(folder: string, flags: Flags): Promise<Variables> {
 /** A rolling deployment gives each script its name and its configuration, so nothing else may choose them. */
 function requireOwnNames(flags: Flags, variables: Variables): void {
   if ((flags.config ?? flags.env ?? flags.name) !== undefined)
-    throw new UsageProblem("--rolling works only with wrangler.toml, without --config, --env and --name.");
+    throw new UsageProblem("--rolling works only with wrangler.toml, without --config, --env or --name.");
   const set = VARIABLES.find((name) => variables[name]);
   if (set === undefined) return;
   const remedy =
     set === "CLOUDFLARE_ENV"
-      ? "remove it from the environment and from .env files"
+      ? "Remove it from the environment and from .env files"
       : "Workers Builds deploys only one Worker, so deploy from another CI system or from your machine";
   throw new Problem(
-    `Nothing was deployed, because --rolling names its scripts itself, and ${set} is set: ${remedy}.`,
+    `${set} is set, but --rolling needs to choose the script names. ${remedy}. Nothing was deployed.`,
   );
 }
 
@@ -127,7 +127,7 @@ export async function deployTarget(
   const { flags, rest } = splitFlags(given);
   if (flags["dispatch-namespace"])
     throw new UsageProblem(
-      "--dispatch-namespace is not supported, because a cluster there cannot be checked.",
+      "--dispatch-namespace isn't supported, because Troika can't check a cluster inside a dispatch namespace.",
     );
   const folder = resolve(root, ...(flags.cwd ?? []));
   const variables = await variablesIn(folder, flags);
@@ -139,10 +139,13 @@ export async function deployTarget(
   const { config, raw } = await read(path, environment);
   const source = environment === undefined ? path : `the environment ${environment} of ${path}`;
   if (!config.durable_objects.bindings.some(({ name }: { readonly name: string }) => name === "REPLICA"))
-    throw new Problem(`Nothing was deployed, because ${source} is not Troika's: it has no binding REPLICA.`);
+    throw new Problem(
+      `There is no REPLICA binding in ${source}. ${environment === undefined ? "Pass Troika's configuration with --config" : "Environments don't inherit bindings, so copy it from the top level"}. Nothing was deployed.`,
+    );
   const chosen = flags.name?.[0] ?? config.name ?? (rolling ? "troika" : undefined);
   const script = variables.WRANGLER_CI_OVERRIDE_NAME ?? chosen;
-  if (!script) throw new Problem(`Nothing was deployed, because the Worker of ${source} has no name.`);
+  if (!script)
+    throw new Problem(`The Worker has no name. Set one in ${source}, or pass --name. Nothing was deployed.`);
   const written = (names: readonly Flag[]): readonly string[] =>
     names.flatMap((name) => (flags[name] ?? []).flatMap((value) => [`--${name}`, value]));
   const pairs = (flags.var ?? [])

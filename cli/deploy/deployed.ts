@@ -62,7 +62,7 @@ export function readDeployed(root: string, flags: readonly string[]): ReadDeploy
       const { stderr, message } = error as Error & { readonly stderr?: string };
       if (!isFound && NO_SCRIPT.test(stderr ?? "")) return undefined;
       throw new Problem(
-        `Nothing was deployed, because wrangler could not read the bindings of the script ${script}:\n${stderr?.trim() || message}`,
+        `wrangler could not read the bindings of the script ${script}:\n${stderr?.trim() || message}\nNothing was deployed.`,
       );
     }
   };

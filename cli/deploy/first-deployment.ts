@@ -131,15 +131,15 @@ export class FirstDeployment {
   async finish([url]: readonly string[]): Promise<void> {
     if (url === undefined)
       throw new Problem(
-        `The Worker is deployed, but it has no address: add a route or workers_dev = true to ${this.#target.path}, and repeat the command.`,
+        `The Worker is deployed, but it has no address. Add a route or workers_dev = true to ${this.#target.path}, then rerun the command.`,
       );
-    print(`Waiting until the cluster at ${url} is healthy. A new address can take some minutes.`);
+    print(`Waiting for the cluster at ${url} to become healthy. A new address can take a few minutes.`);
     try {
       await new RunningGroup(createClient({ url, token: this.#token })).healthy();
       await writePrivate(this.#folder, { url });
     } catch (error) {
       throw new Problem(
-        `${(error as Error).message}\nThe Worker is deployed, and its token stays in ${this.#folder}. Repeat the command to continue.`,
+        `${(error as Error).message}\nThe Worker is deployed, and its token is in ${this.#folder}. Rerun the command to continue.`,
       );
     }
     print(`The cluster is healthy. Its dashboard is at ${url}/dashboard`);

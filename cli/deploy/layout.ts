@@ -48,7 +48,7 @@ export function requireSameJurisdiction(
     const deployed = vars.JURISDICTION?.trim() || undefined;
     if (deployed === wanted) continue;
     throw new Problem(
-      `Nothing was deployed, because the cluster ${cluster_id} runs ${deployed === undefined ? "without JURISDICTION" : `with JURISDICTION=${deployed}`}, and its data cannot move. To change that, export the data, deploy with another CLUSTER_ID, and import it.`,
+      `The cluster ${cluster_id} runs ${deployed === undefined ? "without JURISDICTION" : `with JURISDICTION=${deployed}`}, and that setting can't be changed. To move the data, export it, deploy with a new CLUSTER_ID, and import it. Nothing was deployed.`,
     );
   }
 }

@@ -10,7 +10,7 @@ const WAIT_MS_MAX = 300_000;
 /** These statuses mean that the token or its role is wrong. */
 const REFUSED: ReadonlySet<number> = new Set([401, 403]);
 
-const NO_LEADER = "no leader answers";
+const NO_LEADER = "no leader is responding";
 
 function isOfLeader({ node_id, leader }: ClusterView): boolean {
   return node_id === leader;
@@ -28,7 +28,9 @@ async function untilNothing(look: () => Promise<string | undefined>): Promise<vo
     }
     if (found === undefined) return;
     if (Date.now() > deadline)
-      throw new Problem(`The deployment stopped, because the cluster did not become healthy: ${found}.`);
+      throw new Problem(
+        `The cluster did not become healthy within ${WAIT_MS_MAX / 60_000} minutes: ${found}. Fix that before you deploy again.`,
+      );
   }
 }
 
@@ -65,11 +67,11 @@ export class RunningGroup {
       for (const { node_id } of members) {
         const { status, reason, raft } = await this.#client.health(node_id);
         if (status !== "healthy") return `${node_id} is ${status}: ${String(reason ?? "no reason given")}`;
-        if (raft.leader_id !== leader) return `${node_id} does not follow ${leader}`;
+        if (raft.leader_id !== leader) return `${node_id} isn't following ${leader}`;
         if (Number(raft.applied_index) < Number(commit_index)) return `${node_id} has not caught up`;
         if (!replicas.includes(node_id)) continue;
         if ((await this.#client.status(node_id)).deployment !== deployment)
-          return `${node_id} still runs its old code`;
+          return `${node_id} is still running the previous version`;
       }
       return undefined;
     });
@@ -78,7 +80,7 @@ export class RunningGroup {
   async handOver(to: string): Promise<void> {
     await untilNothing(async () => {
       const { leader } = await this.#client.cluster.transferLeadership(to);
-      return leader === to ? undefined : `${leader} leads instead of ${to}`;
+      return leader === to ? undefined : `the leader is ${leader} instead of ${to}`;
     });
   }
 

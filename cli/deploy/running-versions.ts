@@ -20,8 +20,8 @@ export type RunningVersions = Status["versions"];
 type Route = string | { readonly pattern: string };
 
 const MOVE =
-  "export the data from the running cluster, deploy this code with another CLUSTER_ID, and import the data there (docs/operations.md, Backup and restore)";
-const OLD_CHECKOUT = "this checkout is older than the running code; deploy a newer version";
+  "export the data from the running cluster, deploy this release with a new CLUSTER_ID, and import the data there (docs/operations.md, Backup and restore)";
+const OLD_CHECKOUT = "This release is older than the running one, so deploy a newer release";
 
 /** The address of the deployment, from `TROIKA_URL` or else from the routes in wrangler's configuration. */
 export function addressOf(url: string | undefined, routes: readonly Route[]): string | undefined {
@@ -39,13 +39,13 @@ export function obstacleTo(running: RunningVersions, atOnce: boolean): string | 
     const { oldest, newest } = VERSIONS[kind];
     const version = running[kind];
     if (version >= oldest && version <= newest) continue;
-    const found = `the version of its ${kind} is ${version}, and this code supports ${oldest} to ${newest}`;
-    if (kind !== "messages") return `${found}: ${version < oldest ? MOVE : OLD_CHECKOUT}`;
+    const found = `it uses version ${version} for its ${kind}, but this release supports ${oldest} to ${newest}`;
+    if (kind !== "messages") return `${found}. ${version < oldest ? `To upgrade, ${MOVE}` : OLD_CHECKOUT}`;
     if (!atOnce)
-      return `${found}, so old and new replicas cannot work together: update all replicas at the same time with ${AT_ONCE}`;
+      return `${found}, so old and new replicas can't communicate. Update all replicas at the same time with ${AT_ONCE}`;
   }
   if (running.rules <= RULES_VERSION) return undefined;
-  return `the version of its rules is ${running.rules}, and this code supports up to ${RULES_VERSION}: ${OLD_CHECKOUT}`;
+  return `its state machine version is ${running.rules}, but this release supports up to ${RULES_VERSION}. ${OLD_CHECKOUT}`;
 }
 
 type Members = ClusterView["members"];
@@ -54,7 +54,7 @@ type Members = ClusterView["members"];
 function requireOneScript(url: string, members: Members): void {
   if (members.every(({ address }) => (address ?? "REPLICA") === "REPLICA")) return;
   throw new Problem(
-    `Nothing was deployed, because the replicas of the cluster at ${url} are in several scripts, and they would lose each other: add --rolling.`,
+    `The replicas of the cluster at ${url} are in several scripts, and deploying only one would disconnect them. To update them all, add --rolling. Nothing was deployed.`,
   );
 }
 
@@ -70,7 +70,7 @@ export async function checkScripts(url: string, token = ""): Promise<void> {
     if (!(error instanceof ClientError)) throw error;
     if (error.code !== "unauthorized") return;
     throw new Problem(
-      `Nothing was deployed, because there is a cluster at ${url}, and it tells only callers with a token whether its replicas are in several scripts: set TROIKA_TOKEN.`,
+      `The cluster at ${url} requires a valid token. To let Troika check whether it needs --rolling, set TROIKA_TOKEN. Nothing was deployed.`,
     );
   }
 }
@@ -93,31 +93,31 @@ export async function checkRunning(
   { args, rolling }: Deployment = { args: [], rolling: false },
 ): Promise<string> {
   const client = createClient({ url, retry_for_ms: TIMEOUT_MS, ...(token === "" ? {} : { token }) });
-  const asking = `Nothing was deployed, because the versions of the cluster at ${url} could not be read (set TROIKA_URL if it has another address; ${SKIP_FLAG} skips this check)`;
+  const asking = `The version check of ${url} failed, so nothing was deployed. If the cluster has another address, set TROIKA_URL. If you know that this release is compatible, add ${SKIP_FLAG}`;
   const { members } = await orProblem(asking, client.cluster.get());
   if (!rolling) requireOneScript(url, members);
   const answers = await Promise.allSettled(members.map(({ node_id }) => client.status(node_id)));
   const statuses = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
-  if (statuses.length === 0) throw new Problem(`${asking}: no replica answers.`);
+  if (statuses.length === 0) throw new Problem(`No replica responded. ${asking}.`);
   // A minority may have missed the entry that raised the version of the rules.
   const voters = members.filter(({ role }) => role !== "learner").map(({ node_id }) => node_id);
   const answered = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
   if (2 * answered.length <= voters.length)
     throw new Problem(
-      `${asking}: only ${answered.length} of ${voters.length} ${voters.length === 1 ? "voter" : "voters"} answered.`,
+      `Only ${answered.length} of ${voters.length} ${voters.length === 1 ? "voter" : "voters"} responded. ${asking}.`,
     );
   for (const { node_id, versions } of statuses) {
     // Older code does not report its versions.
     if ((versions as RunningVersions | undefined) === undefined)
       throw new Problem(
-        `${asking}: the code of ${node_id} does not report them. If it is from commit d266651 (22 November 2026) or later, ` +
+        `${node_id} is too old to report its version, so nothing was deployed. If it runs commit d266651 (22 November 2026) or later, ` +
           `add ${SKIP_FLAG}. If it is older, ${MOVE}.`,
       );
     const obstacle = obstacleTo(versions, args.join(" ").includes(AT_ONCE));
     if (obstacle !== undefined)
       throw new Problem(
-        `Nothing was deployed, because this code cannot replace the code of ${node_id} at ${url}: ${obstacle}.`,
+        `This release is incompatible with ${node_id} at ${url}: ${obstacle}. Nothing was deployed.`,
       );
   }
-  return `This code is compatible with the cluster at ${url}: ${statuses.length} of ${members.length} replicas were checked.`;
+  return `This release is compatible with the cluster at ${url}: ${statuses.length} of ${members.length} replicas were checked.`;
 }

@@ -68,7 +68,7 @@ export async function workersDevToKeep(root: string, target: DeployTarget): Prom
   const by_default = !hasRoutes(target);
   const is_on = await askApi(root, target).catch((error: Error) => {
     throw new Problem(
-      `Nothing was deployed, because the upload would turn the workers.dev address of ${script} ${by_default ? "on" : "off"}, and Troika could not check its current state (${error.message.trim()}). Set workers_dev to true or false in ${path}.`,
+      `Deploying would turn the workers.dev address of ${script} ${by_default ? "on" : "off"}, and Troika could not check its current state (${error.message.trim()}). Set workers_dev to true or false in ${path}. Nothing was deployed.`,
     );
   });
   if (is_on === by_default) return undefined;

@@ -16,6 +16,6 @@ export function warnOfOtherConfiguration(path: string): void {
   const found = SEARCHED.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
   if (found === undefined || found === path) return;
   warn(
-    `a plain wrangler command in ${dirname(path)} would use ${found}, and so change another Worker. Add --config ${shellWord(path)} to each one.`,
+    `a plain wrangler command in ${dirname(path)} would use ${found}, which belongs to another Worker. Add --config ${shellWord(path)} whenever you run wrangler.`,
   );
 }

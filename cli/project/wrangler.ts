@@ -43,7 +43,8 @@ export async function askWrangler(root: string, args: readonly string[]): Promis
 function settingsIn(root: string): string {
   const path = join(root, CONFIGURATION);
   const text = existsSync(path) ? readFileSync(path, "utf8") : "";
-  if (text.includes("\0")) throw new Problem(`wrangler cannot read ${path}: save it as UTF-8.`);
+  if (text.includes("\0"))
+    throw new Problem(`${path} uses an encoding that wrangler can't read. Save it as UTF-8.`);
   return text.replaceAll(/^\s*#.*/gm, "");
 }
 
@@ -83,10 +84,12 @@ export function requireUsable(root: string): void {
   const lacks = (file: string): boolean => settings.includes(file) && !existsSync(join(root, file));
   if (lacks(BUILD_SCRIPT))
     throw new Problem(
-      `${path} builds the sources of a clone: remove its [build] section, with the line \`command = "node ${BUILD_SCRIPT}"\`.`,
+      `${path} has a build step that only works in a clone of Troika. Remove its [build] section, including the line \`command = "node ${BUILD_SCRIPT}"\`.`,
     );
   if (settings.includes(`"${ENTRY}"`) && lacks(ENTRY))
-    throw new Problem(`${path} names ${ENTRY}, which is missing: \`${commandLine("init")}\` writes it.`);
+    throw new Problem(
+      `${path} refers to ${ENTRY}, which is missing. Create it with \`${commandLine("init")}\`.`,
+    );
 }
 
 /** All projects import the clone's dashboard, so a process builds it once. */
@@ -99,7 +102,7 @@ let dashboard: Promise<unknown> | undefined;
 export async function prepareProject(root: string): Promise<string> {
   if (!isConfigured(root))
     throw new Problem(
-      `${root} has no ${CONFIGURATION} for Troika: \`${commandLine("init")}\` writes one. If you have run it with a folder, change to that folder.`,
+      `${root} has no ${CONFIGURATION} for Troika. Create one with \`${commandLine("init")}\`, or change to the directory that contains it.`,
     );
   requireToml(join(root, CONFIGURATION));
   if (PACKAGED) requireUsable(root);

@@ -19,7 +19,7 @@ export async function* chunksIn(
     const position = start === undefined ? null : start + done;
     const { bytesRead } = await file.read(buffer, 0, Math.min(buffer.length, length - done), position);
     if (bytesRead === 0 && start === undefined) return;
-    if (bytesRead === 0) throw new Error("the file has become shorter");
+    if (bytesRead === 0) throw new Error("the file was truncated while it was being read");
     done += bytesRead;
     yield buffer.subarray(0, bytesRead);
   }

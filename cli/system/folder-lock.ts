@@ -9,6 +9,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
 import { asOwnerOf } from "./ownership.ts";
 
@@ -37,9 +39,9 @@ function take(folder: string, prefix: string, own: string): "taken" | "busy" | "
   try {
     writeFileSync(join(folder, own), "", { flag: "wx", mode: 0o600 });
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
+    const { code } = error as NodeJS.ErrnoException;
     if (READ_ONLY.includes(code)) return "read-only";
-    throw new Problem(`${folder} cannot be written: ${message}.`);
+    throw new Problem(sentence(describeError(error, folder)));
   }
   for (const other of readdirSync(folder).filter((name) => name.startsWith(prefix) && name !== own)) {
     const isAlive = hasExited(other.split("_")[1] ?? "") === false;

@@ -23,7 +23,8 @@ interface Entry {
 
 /** Yields each existing folder, link and file that the kernel passes on its way to `target`. */
 export function* entriesTo(target: string, links = 0): Generator<Entry> {
-  if (links > LINKS_MAX) throw new Problem(`${target} leads through too many links.`);
+  if (links > LINKS_MAX)
+    throw new Problem(`${target} has too many levels of symbolic links. Check it for a loop.`);
   let path = "/";
   for (const name of resolve(target).split("/")) {
     path = join(path, name);
@@ -62,7 +63,7 @@ export function isForeignToRoot(path: string): boolean {
 
 function unreliable(path: string, open: Entry): Problem {
   return new Problem(
-    `Root cannot rely on ${path}, because a service could change ${open.path}. Use another location, or restrict this one to root with chown -R and chmod -R go-w.`,
+    `${path} isn't safe to use as root, because a service could change ${open.path}. Use another location, or restrict this one to root with chown -R and chmod -R go-w.`,
   );
 }
 

@@ -63,7 +63,7 @@ test("--first refuses a cluster that exists, in three scripts or in one", async 
   await run("--rolling", "--first");
   await expect(run("--rolling", "--first")).rejects.toThrow("deploy without --first");
   await expect(run("--rolling", "--first", "--name", "troika")).rejects.toThrow(
-    "without --config, --env and --name",
+    "without --config, --env or --name",
   );
   scripts.clear();
   await run(SKIP);
@@ -118,5 +118,5 @@ test("S3_URL as a variable takes its keys from the secrets file or the script, a
   scripts.set("troika", { replicas: ["REPLICA"], vars: {}, secrets: Object.keys(keys) });
   await run(SKIP);
   configure("[vars]\n", `${url}S3_ACCESS_KEY_ID = "id"\nS3_SECRET_ACCESS_KEY = "key"\n`);
-  await expect(run(SKIP)).rejects.toThrow("S3_SECRET_ACCESS_KEY is a variable, and it must be a secret");
+  await expect(run(SKIP)).rejects.toThrow("S3_SECRET_ACCESS_KEY must be a secret");
 });

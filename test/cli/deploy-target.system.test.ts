@@ -116,16 +116,16 @@ test.each<[string, Way]>([
   ["CLOUDFLARE_ENV is set", { files: { ".env": "CLOUDFLARE_ENV=staging" }, args: ROLLING }],
   ["would replace the Worker shop", { variables: { WRANGLER_CI_OVERRIDE_NAME: "shop" } }],
   [
-    "shop.json is not Troika's",
+    "shop.json. Pass Troika's configuration",
     { files: { "../shop.json": SHOP }, args: ["--cwd=.", "--c", "../shop.json"] },
   ],
-  ["has no binding REPLICA", { args: ["--env", "bare"] }],
+  ["no REPLICA binding in the environment bare", { args: ["--env", "bare"] }],
   ["has no name", { files: { "wrangler.toml": ENVIRONMENTS.replace("env.staging.", "") } }],
   ["FAULTS is on", { args: ["--var", "LOG_FORMAT:json", "FAULTS:on"] }],
-  ["--name is given twice", { args: ["--name", "a", "--name", "b"] }],
+  ["--name can only be used once", { args: ["--name", "a", "--name", "b"] }],
   ["is ambiguous", { args: ["-e1"] }],
   ["--dispatch-namespace", { args: ["--dispatch-namespace", "customers"] }],
-  ["wrangler ended", { args: ["--experimental-new-config"] }],
+  ["wrangler failed", { args: ["--experimental-new-config"] }],
 ])("deploy changes nothing, and says: %s", async (reason, way) => {
   const calls = await startApi({ shop: [] });
   await expect(deployed(way)).rejects.toThrow(reason);

@@ -38,11 +38,11 @@ test("each step can fail and be repeated, with one token and one bucket in the e
   await expect(deploy()).rejects.toThrow("could not create the bucket");
   const token = read("troika-admin/token");
   failing("PUT", /scripts/);
-  await expect(deploy()).rejects.toThrow("wrangler ended");
+  await expect(deploy()).rejects.toThrow("wrangler failed");
   // As if the run had ended between the creation of the bucket and the change of the file.
   writeFileSync(join(root, "wrangler.toml"), configuration);
   failing("POST", /subdomain/);
-  await expect(deploy()).rejects.toThrow("wrangler ended");
+  await expect(deploy()).rejects.toThrow("wrangler failed");
   expect([account.scripts.size, existsSync(join(root, "troika-admin/url"))]).toEqual([1, false]);
   account.refusal = () => undefined;
   const { output } = await deploy();
@@ -101,7 +101,7 @@ test(
     account.refusal = (_, url) => (url.includes("/r2/") ? 10_042 : undefined);
     for (const name of ["shared", "troika"]) {
       const message = await deploy("--name", name).then(() => "deployed", String);
-      expect(message).toContain("this account has no R2 subscription");
+      expect(message).toContain("has no R2 subscription");
       expect(message).not.toContain("\u001b");
     }
     expect([account.scripts.size, read("wrangler.toml")]).toEqual([0, plain]);

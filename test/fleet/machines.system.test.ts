@@ -114,7 +114,7 @@ describe.concurrent("a machine that knows that it cannot work takes no work", ()
     rmSync(ARTIFACTS_DIR, { recursive: true, force: true });
     writeFileSync(ARTIFACTS_DIR, "");
     const tasks = await Promise.all([1, 2, 3].map(() => shop.submit(shop.name, { max_attempts: 1 })));
-    await until("the reason is shown", async () => (await shown(shop, pool)).includes("cannot be written"));
+    await until("the reason is shown", async () => (await shown(shop, pool)).includes("isn't writable"));
     rmSync(ARTIFACTS_DIR);
     for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
     expect(pool.log.filter((line) => line.startsWith("failed"))).toHaveLength(1);

@@ -137,7 +137,7 @@ describe.concurrent("transfers leave the provers their room and their places", (
     const task_id = await shop.submit(shop.name);
     expect((await shop.client.tasks.wait(task_id, { timeout_ms: 60_000 })).status).toBe("completed");
     await eventually("the task says why it waits", async () =>
-      JSON.stringify(await shop.client.tasks.get(first)).includes("less than 10 kB a second"),
+      JSON.stringify(await shop.client.tasks.get(first)).includes("slower than 10 kB"),
     );
   });
 });

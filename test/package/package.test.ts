@@ -163,7 +163,7 @@ describe("installed from the packed file", () => {
       /^kept .*env\.REPLICA /s,
     );
     kept.write("wrangler.toml", read("test/package/released/b79d78a.toml"));
-    await expect(kept.run("npx troika deploy --dry-run")).rejects.toThrow("remove its [build] section");
+    await expect(kept.run("npx troika deploy --dry-run")).rejects.toThrow("Remove its [build] section");
   });
 
   test("TypeScript accepts the examples of the manual, and refuses wrong arguments", () => {

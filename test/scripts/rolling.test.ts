@@ -66,7 +66,7 @@ test(
     );
     expect(deployments[0]).toMatch(/^[0-9a-f-]{36}$/);
     expect(new Set(deployments).size).toBe(1);
-    expect(said.some((line) => line.endsWith("leads now"))).toBe(true);
+    expect(said.some((line) => line.endsWith("is now the leader"))).toBe(true);
 
     await expect(run()).rejects.toThrow("add --rolling");
     await expect(run("--skip-version-check")).rejects.toThrow("add --rolling");

@@ -32,7 +32,8 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
     const group = new Group(workerd.url);
     await group.ready();
     const { url } = workerd;
-    if (commit === "30744aa") await expect(checkRunning(url)).rejects.toThrow("does not report them");
+    if (commit === "30744aa")
+      await expect(checkRunning(url)).rejects.toThrow("too old to report its version");
     else expect(await checkRunning(url)).toContain("3 of 3 replicas were checked");
     const load = await startLoad({
       ...{ url, replicas: REPLICAS, name: "load" },

@@ -179,7 +179,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
     let awaited: ReadonlySet<Workspace> | undefined;
     const ahead = () => workspaces.ahead(own).filter((other) => awaited?.has(other) ?? true);
     function wait(): Promise<void> {
-      onStall?.("The input waits until earlier tasks have left room on the disk.", "room");
+      onStall?.("Waiting for earlier tasks to free up disk space for the input.", "room");
       return sleep(WAIT_MS, undefined, { signal });
     }
     async function room(bytes: number): Promise<void> {
@@ -392,8 +392,10 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
         return undefined;
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
-        const state = isFull(error) ? "is full" : `cannot be written (${code})`;
-        return `The disk of ${directory} ${state}. Correct this, or set ARTIFACTS_DIR to another disk.`;
+        const state = isFull(error)
+          ? "is full. Free up space"
+          : `isn't writable (${code}). Check its permissions`;
+        return `The disk that holds ${directory} ${state}, or set ARTIFACTS_DIR to another disk.`;
       } finally {
         await rm(probe, { force: true }).catch(() => {});
       }

@@ -20,7 +20,7 @@ export async function unlessCrawling(
 ): Promise<void> {
   const { onStall, retry_for_ms } = options;
   const over = new AbortController();
-  const sentence = `the server sends less than ${BYTES_PER_S_MIN / 1_000} kB a second.`;
+  const sentence = `the download is slower than ${BYTES_PER_S_MIN / 1_000} kB/s.`;
   const problem = new ArtifactProblem(url, sentence, { fault: "transient" });
   let [size_before, slow_ms] = [0, 0];
   let stalled_by: "server" | "room" | undefined;

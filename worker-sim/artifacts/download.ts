@@ -122,11 +122,11 @@ export function cut(url: string, cause: unknown): ArtifactProblem {
   if (LASTING.test(code)) {
     return new ArtifactProblem(
       url,
-      `${failed}. Correct the URL, or this machine's DNS or NODE_EXTRA_CA_CERTS.`,
+      `${failed}. ${code === "ENOTFOUND" ? "Check the URL's host name and this machine's DNS" : "Check the server's certificate. If it comes from a private CA, set NODE_EXTRA_CA_CERTS"}.`,
       { cause },
     );
   }
-  return new ArtifactProblem(url, `${failed}. The pool tries again and resumes.`, {
+  return new ArtifactProblem(url, `${failed}. The pool will resume the download.`, {
     fault: "transient",
     cause,
   });
@@ -144,25 +144,25 @@ async function refused(url: URL, route: Route, response: IncomingMessage): Promi
     // The status says enough.
   }
   const [, code] = /<Code>(\w{1,64})<\/Code>/.exec(body) ?? [];
-  const answered = `the server answered ${response.statusCode}${code === undefined ? "" : ` (${code})`}`;
+  const answered = `the server returned ${response.statusCode}${code === undefined ? "" : ` (${code})`}`;
   const plus = url.pathname.includes("+")
     ? " Write + in the URL as %2B, or as %20 if it stands for a space."
     : "";
   const sentence =
     keyFor(url, route) === undefined
-      ? `${answered}. Add the credentials of "${url.host}" to "hosts" in the PROVERS_FILE of this pool, or renew the URL if it was signed for a limited time.`
-      : `${answered} to a signed request.${plus} Check the key and the "region" of "${url.host}" in the PROVERS_FILE of this pool.`;
+      ? `${answered}. Add the credentials of "${url.host}" to "hosts" in this pool's PROVERS_FILE, or renew the URL if its signature has expired.`
+      : `${answered} to a signed request.${plus} Check the key and the "region" of "${url.host}" in this pool's PROVERS_FILE.`;
   return new ArtifactProblem(url.href, sentence, { gone: true });
 }
 
 function unexpected(url: URL, { statusCode: status = 0, headers }: IncomingMessage): ArtifactProblem {
-  const answered = `the server answered ${status}`;
+  const answered = `the server returned ${status}`;
   if (isTransientStatus(status)) {
     const retry_after_ms = retryAfterMs(headers["retry-after"]);
-    return new ArtifactProblem(url.href, `${answered}. The pool tries again.`, {
+    return new ArtifactProblem(url.href, `${answered}. The pool will retry.`, {
       fault: "transient",
       retry_after_ms,
     });
   }
-  return new ArtifactProblem(url.href, `${answered}. Correct the URL.`, { fault: "task" });
+  return new ArtifactProblem(url.href, `${answered}. Check the URL.`, { fault: "task" });
 }

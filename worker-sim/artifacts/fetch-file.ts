@@ -4,6 +4,7 @@ import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { open, rm, stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
+import { describeError } from "../../process/system-error.ts";
 import { backoff } from "../../src/client/backoff.ts";
 import { byteCount } from "../../src/proofs/byte-count.ts";
 import { cut, type DownloadOptions, download } from "./download.ts";
@@ -115,7 +116,7 @@ async function receive(
       await options.makeRoom(bytes - size);
     }
     if (size < bytes) {
-      const short = `${size} of ${byteCount(bytes)} came`;
+      const short = `only ${size} of ${byteCount(bytes)} arrived`;
       throw answer?.length === size || answer?.encoding ? differs(short) : cut(url, new Error(short));
     }
     const hash = (whole ?? (await hashOf(path, options.signal))).digest("hex");
@@ -125,7 +126,7 @@ async function receive(
     await file.truncate(0);
     const fault = wrong_hashes.push(hash) < TRIES_MIN ? "transient" : "machine";
     const sentence =
-      "each download has other wrong bytes. Check the server, the network and this machine's memory.";
+      "the SHA-256 was wrong, and different on every download. Check the server, the network and this machine's memory.";
     throw new ArtifactProblem(url, sentence, { fault });
   } finally {
     await file.close();
@@ -135,15 +136,16 @@ async function receive(
 function anotherFile(url: string, difference: string, encoding: string | undefined): ArtifactProblem {
   const sentence =
     encoding === undefined
-      ? `the file has changed, or was described wrongly: ${difference}. Put the right file there.`
+      ? `this isn't the expected file: ${difference}. Restore the original file, or correct the size and hash that you specified.`
       : `the server sends the file with Content-Encoding: ${encoding}, so ${difference}. Store it uncompressed.`;
   return new ArtifactProblem(url, sentence, { fault: "task" });
 }
 
 function ofDisk(url: string, cause: unknown): ArtifactProblem {
-  const { message } = cause as Error;
-  const what = isFull(cause) ? "the disk is full" : `the file cannot be written (${message})`;
-  return new ArtifactProblem(url, `${what}. Correct this, or set ARTIFACTS_DIR to another disk.`, {
+  const what = isFull(cause)
+    ? "the disk is full. Free up space"
+    : `couldn't save the download: ${describeError(cause, "the download directory")}. Fix that`;
+  return new ArtifactProblem(url, `${what}, or set ARTIFACTS_DIR to another disk.`, {
     cause,
     of_disk: true,
   });

@@ -83,7 +83,7 @@ export function routeTo(url: URL, registered: URL, { hosts, loopback, proxy }: D
   // A public URL that redirects to this machine is an attack.
   const local = isLoopback(url.hostname) && isLoopback(registered.hostname);
   if (url.protocol !== "https:" && !(url.protocol === "http:" && local)) {
-    throw new ArtifactProblem(url.href, "only https is allowed. Use an https URL.");
+    throw new ArtifactProblem(url.href, "downloads require HTTPS. Use an https:// URL.");
   }
   const direct = { headers: {}, ...rule };
   if (local && loopback) return direct;
@@ -97,7 +97,7 @@ export function routeTo(url: URL, registered: URL, { hosts, loopback, proxy }: D
 function refused(url: URL, address: string): ArtifactProblem {
   return new ArtifactProblem(
     url.href,
-    `${address} is an address of a private network. If this is right, add "${url.host}" to "hosts" in the PROVERS_FILE of this pool.`,
+    `${address} is a private network address. If you trust this server, add "${url.host}" to "hosts" in this pool's PROVERS_FILE.`,
   );
 }
 

@@ -82,13 +82,13 @@ export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: Tun
   };
   return new Promise((resolve, reject) => {
     const request = (proxy.protocol === "https:" ? https : http).request(proxy.origin, options);
-    request.on("timeout", () => request.destroy(new Error("the proxy does not answer")));
+    request.on("timeout", () => request.destroy(new Error("the proxy didn't respond")));
     request.on("error", reject);
     request.on("connect", ({ statusCode: status = 0 }, socket) => {
       socket.setTimeout(0);
       if (status === 200) return resolve(connect({ socket, host, servername: serverName(url) }));
       socket.destroy();
-      const sentence = `the proxy answered ${status}. Check HTTPS_PROXY. If the proxy allows only names, add "${url.host}" to "hosts" in the PROVERS_FILE of this pool.`;
+      const sentence = `the proxy returned ${status}. Check HTTPS_PROXY. If the proxy accepts only host names, add "${url.host}" to "hosts" in this pool's PROVERS_FILE.`;
       reject(
         new ArtifactProblem(url.href, sentence, {
           fault: isTransientStatus(status) ? "transient" : "machine",

@@ -168,14 +168,14 @@ export async function makeRoom(
   const [stored, spare] = [sum([...files, ...parts]), sum(unused)];
   const free = (await freeBytes(directory)) - promised;
   const noRoom = (why: string) =>
-    new ArtifactProblem(url, `no room for ${shown(bytes)}: ${why}.`, { of_disk: true });
+    new ArtifactProblem(url, `not enough space for ${shown(bytes)}: ${why}.`, { of_disk: true });
   if (stored - spare + bytes > bytes_max)
     return noRoom(
-      `files in use take ${shown(stored - spare)} of ${shown(bytes_max)}. Raise ARTIFACTS_GB, or set CIRCUITS to fewer circuits`,
+      `files in use take up ${shown(stored - spare)} of ${shown(bytes_max)}. Raise ARTIFACTS_GB, or set CIRCUITS to fewer circuits`,
     );
   if (bytes > free + spare)
     return noRoom(
-      `the disk has ${shown(Math.max(0, free + spare))} left. Free some, or set ARTIFACTS_DIR to another disk`,
+      `the disk has ${shown(Math.max(0, free + spare))} left. Free up space, or set ARTIFACTS_DIR to another disk`,
     );
   let excess = Math.max(stored + bytes - bytes_max, bytes - free);
   const rank = ({ name }: Entry) => (name.startsWith(DERIVED_PREFIX) ? 0 : 1);

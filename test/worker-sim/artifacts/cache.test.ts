@@ -58,9 +58,7 @@ test("an interrupted download resumes at the same byte, also in another pool", a
   const file = serve("/a.zkey", 3 * MB);
   server.cuts.push(MB, MB, 0, 0, 0);
   const one = await cacheOf();
-  await expect(one.take(file)).rejects.toThrow(
-    /a\.zkey: the connection failed .* The pool tries again and resumes/,
-  );
+  await expect(one.take(file)).rejects.toThrow(/a\.zkey: the connection failed .* The pool will resume/);
   await one.close();
   const path = await (await cacheOf()).take(file);
   expect(readFileSync(path).equals(file.content)).toBe(true);
@@ -82,7 +80,7 @@ test("a file that changed on its server is refused, with the same length or anot
   server.files.set("/a.zkey", Buffer.concat([file.content, Buffer.alloc(1)]));
   await expect(cache.take(file)).rejects.toThrow(`it has more than ${MB} bytes`);
   server.files.set("/a.zkey", file.content.subarray(1));
-  await expect(cache.take(file)).rejects.toThrow(`${MB - 1} of ${MB} bytes came`);
+  await expect(cache.take(file)).rejects.toThrow(`${MB - 1} of ${MB} bytes arrived`);
   expect(stored()).toEqual([]);
 });
 
@@ -109,7 +107,9 @@ test("at its size limit the cache deletes the least recently used file, never on
   await one.take(d);
   expect(stored().sort()).toEqual([a, b, d].map(({ sha256 }) => sha256).sort());
   await one.take(a);
-  await expect(one.take(c)).rejects.toThrow(/no room for .*: files in use take .* Raise ARTIFACTS_GB/);
+  await expect(one.take(c)).rejects.toThrow(
+    /not enough space for .*: files in use take .* Raise ARTIFACTS_GB/,
+  );
   expect(stored()).toHaveLength(3);
 });
 
@@ -210,7 +210,7 @@ test("a refusal of a signed request names S3's code, and does not ask for creden
   const body = "<Error><Code>SignatureDoesNotMatch</Code><AWSAccessKeyId>id</AWSAccessKeyId></Error>";
   server.answer = (_, response) => Boolean(response.writeHead(403).end(body));
   await expect(cache.take(serve("/v1+2.zkey", 1))).rejects.toThrow(
-    /answered 403 \(SignatureDoesNotMatch\) to a signed request. Write \+ in the URL as %2B.*"region"/,
+    /returned 403 \(SignatureDoesNotMatch\) to a signed request. Write \+ in the URL as %2B.*"region"/,
   );
 });
 
@@ -262,9 +262,9 @@ test("a file that is stored compressed is not taken for a broken connection", as
 });
 
 test.each([
-  [403, /answered 403\. Add the credentials of "127\.0\.0\.1:\d+" to "hosts" in the PROVERS_FILE/],
-  [404, /answered 404\. Correct the URL/],
-  [503, /answered 503\. The pool tries again/],
+  [403, /returned 403\. Add the credentials of "127\.0\.0\.1:\d+" to "hosts" in this pool's PROVERS_FILE/],
+  [404, /returned 404\. Check the URL/],
+  [503, /returned 503\. The pool will retry/],
 ])("an answer %i says what to do, and shows no signature", async (status, sentence) => {
   const file = serve("/a.zkey", 10);
   server.answer = (_, response) => {

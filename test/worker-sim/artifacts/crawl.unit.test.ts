@@ -34,7 +34,7 @@ test.each([
   else
     await expect(ended).rejects.toMatchObject({
       fault: "transient",
-      message: expect.stringContaining("less than 10 kB"),
+      message: expect.stringContaining("slower than 10 kB"),
     });
   expect(seconds).toBe(ends_after_s ?? 600);
 });

@@ -58,15 +58,15 @@ test.each(["64:ff9b::101:101", "64:ff9b::1.1.1.1", "0064:FF9B:0:0:0:0:ac20:1"])(
 test("private addresses are refused, however they are written, unless the operator names the host", () => {
   for (const url of ["https://10.0.0.5/a", "https://0xa000005/a", "https://[fd00::1]/a"]) {
     const { host } = new URL(url);
-    expect(() => route(url)).toThrow(`add "${host}" to "hosts" in the PROVERS_FILE`);
+    expect(() => route(url)).toThrow(`add "${host}" to "hosts"`);
     expect(route(url, { [host]: { headers: { a: "b" } } })).toEqual({ headers: { a: "b" } });
   }
 });
 
 test("http is allowed only for loopback addresses, and a public URL cannot redirect to them", () => {
-  expect(() => route("http://files.example/a")).toThrow("only https is allowed");
+  expect(() => route("http://files.example/a")).toThrow("require HTTPS");
   expect(route("http://localhost:9000/a").headers).toEqual({});
-  expect(() => route("http://127.0.0.1:9000/a", {}, "https://files.example/a")).toThrow("only https");
+  expect(() => route("http://127.0.0.1:9000/a", {}, "https://files.example/a")).toThrow("require HTTPS");
   expect(() => route("https://127.0.0.1:9000/a", {}, "https://files.example/a")).toThrow("private network");
 });
 
@@ -77,7 +77,7 @@ test("a registered URL cannot reach services on the pool's machine if the coordi
   }
   const { lookup } = route("http://localhost:9000/a", {}, undefined, false);
   const answer = await new Promise((resolve) => lookup?.("localhost", { all: true }, resolve));
-  expect(String(answer)).toContain('add "localhost:9000" to "hosts" in the PROVERS_FILE');
+  expect(String(answer)).toContain('add "localhost:9000" to "hosts"');
   for (const host of Object.keys(allowed)) {
     expect(route(`http://${host}/a`, allowed, undefined, false)).toEqual({ headers: {} });
   }
@@ -86,7 +86,7 @@ test("a registered URL cannot reach services on the pool's machine if the coordi
 test("a host name that resolves to a private address is refused", async () => {
   const { lookup } = route("https://files.example/a");
   const answer = await new Promise((resolve) => lookup?.("localhost", { all: true }, resolve));
-  expect(String(answer)).toContain("is an address of a private network");
+  expect(String(answer)).toContain("is a private network address");
 });
 
 test("each redirect is checked, and credentials are sent only to their own host", async () => {
