@@ -72,7 +72,7 @@ async function transfer({ client, timings }: Measuring): Promise<string> {
   timings.commit_ms_max = Math.max(timings.commit_ms_max, slowest);
   // Leadership goes back, because the operator may have chosen the leader.
   await client.cluster.transferLeadership(leader ?? undefined);
-  return `${timings.transfer_ms} ms until another leader had committed; its slowest commit took ${slowest} ms`;
+  return `${timings.transfer_ms} ms until the new leader's first commit; its slowest commit took ${slowest} ms`;
 }
 
 async function waking({ client, options, timings }: Measuring): Promise<string> {

@@ -49,7 +49,7 @@ test.each(["wrangler.toml", "wrangler.jsonc", "src/worker.ts"])(
 test("a configuration in UTF-16 is refused, and not taken for that of another program", async () => {
   await troika("init", root);
   writeFileSync(join(root, "wrangler.toml"), `\uFEFF${read("wrangler.toml")}`, "utf16le");
-  await expect(troika("init", root)).rejects.toThrow("save it as UTF-8");
+  await expect(troika("init", root)).rejects.toThrow("Save it as UTF-8");
 });
 
 test("a folder that cannot be made is named", async () => {

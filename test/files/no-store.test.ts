@@ -18,7 +18,7 @@ afterAll(() => plain.close());
 
 test("without a store, whatever needs one names the missing setting", async () => {
   const client = createClient({ url: plain.url });
-  const refusal = { code: "no-file-store", message: expect.stringMatching(/FILES.*S3_URL/) };
+  const refusal = { code: "no-file-store", message: expect.stringMatching(/r2_buckets = .*FILES.*S3_URL/) };
   await expect(client.files.upload(bytesOf("a", 1))).rejects.toMatchObject(refusal);
   await expect(hashOfStored(client, "any")).rejects.toMatchObject(refusal);
   await expect(client.circuits.put("stark", { system: "external" })).rejects.toMatchObject(refusal);

@@ -67,7 +67,7 @@ test("start, circuits add, submit, a prover command and backup work on a simulat
   await client.circuits.put("copy", { system: "external" });
   const { wasm, zkey, sym } = circuitFiles("mul");
   await run("circuits", "add", "mul", "--wasm", wasm, "--zkey", zkey, "--sym", sym);
-  const { task_id } = await client.tasks.submit("copy", { a: 1 });
+  const { task_id } = await client.tasks.submit("copy", { input: { a: 1 } });
   const submitted = JSON.parse(await run("submit", "mul", '{"p":2,"s":3}', "--json"));
   const wait = (id: string) => client.tasks.wait(id, { timeout_ms: 120_000 });
   expect(await wait(submitted.task_id)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });

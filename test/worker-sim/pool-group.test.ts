@@ -99,7 +99,7 @@ test("a pool with a token reads nothing from its own machine, because users else
   await start({}, { TROIKA_TOKEN: "secret" });
   coordinator.circuits.push(registerPreimage(server, "age-v1"));
   await until("the download is refused", () => log.some((line) => line.startsWith("circuit not ready")));
-  expect(log.join("\n")).toContain("127.0.0.1 is an address of a private network");
+  expect(log.join("\n")).toContain("127.0.0.1 is a private network address");
   expect(server.requests).toEqual([]);
 });
 

@@ -93,6 +93,7 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
   const isChosen = (name: string) => mayUseCircuit(name, circuits && { circuits });
   const built_in = servedCircuits.filter(isChosen);
   const { rapidsnark: program, proof_cores: cores } = configuration;
+  // This doesn't use usableCores(), because rapidsnark starts a thread for every core, whatever the CPU quota.
   const is_confined = program !== undefined && cores !== undefined && cores < availableParallelism();
   const core_sets = is_confined ? openCoreSets(cores) : undefined;
   if (is_confined && core_sets === undefined)

@@ -1,6 +1,5 @@
 /** Registered circuits, as provers need them. */
 
-import { symlink } from "node:fs/promises";
 import { basename } from "node:path";
 import * as z from "zod";
 import { identifier } from "../../src/api/fields.ts";
@@ -10,8 +9,10 @@ import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { fileExtension } from "../../src/proofs/systems/fields.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
 import type { Artifact, ArtifactCache } from "../artifacts/cache.ts";
+import { symbolicLink } from "../artifacts/links.ts";
 import { ArtifactProblem } from "../artifacts/problem.ts";
 import type { CircuitFiles } from "./built-in-files.ts";
+import { asMissingFiles } from "./missing-files.ts";
 import { ProverError } from "./prover-error.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import type { Turn } from "./turn.ts";
@@ -113,7 +114,7 @@ export async function fetchInput(
  */
 async function withExtension(path: string, extension: string | undefined): Promise<string> {
   if (extension === undefined) return path;
-  await symlink(basename(path), path + extension).catch((error: NodeJS.ErrnoException) => {
+  await symbolicLink(basename(path), path + extension).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "EEXIST") throw error;
   });
   return path + extension;
@@ -130,8 +131,6 @@ export async function filesOf(
       paths[name] = await withExtension(await cache.take(artifact), artifact.extension);
     return paths;
   } catch (cause) {
-    if (!(cause instanceof ArtifactProblem)) throw cause;
-    const fault = cause.fault === "transient" ? "transient" : "machine";
-    throw new ProverError("files-missing", cause.message, { cause, fault });
+    return asMissingFiles(cause);
   }
 }

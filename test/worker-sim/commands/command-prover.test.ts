@@ -229,8 +229,8 @@ describe("the input of a program, given by its URL", () => {
   });
 
   test.each([
-    ["has expired", "/gone", "input-gone", "answered 404. Correct the URL. Then submit the task again."],
-    ["has another file", "/input", "input-gone", "the file has changed"],
+    ["has expired", "/gone", "input-gone", "returned 404. Check the URL. Then submit the task again."],
+    ["has another file", "/input", "input-gone", "isn't the expected file"],
     ["is in the pool's network", "https://[::ffff:127.0.0.1]:PORT/a", "files-missing", 'to "hosts"'],
   ])("cannot be used if the URL %s", async (_, url, code, message) => {
     const proving = prove("exit 1", url.replace("PORT", new URL(server.url).port), "0".repeat(64));
