@@ -78,7 +78,7 @@ export class TokenFolder {
     const credentials = { url: urls.join(","), token, authority };
     await createFolder(this.path, {
       ...credentialFiles(credentials),
-      ...(isScraper(rights) && scrapeFiles(credentials, members)),
+      ...(isScraper(rights) && (await scrapeFiles(credentials, members))),
       [UNCONFIRMED]: this.#request,
     });
     if (urls.every((url) => isLoopback(new URL(url).hostname)))

@@ -1,14 +1,25 @@
 /** `backup`, `export` and `import`. */
 import { type Command, Option } from "commander";
-import { UsageProblem } from "../../process/problem.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { exportTo } from "../backup/export.ts";
 import { type BackupFlags, backUp } from "../backup/folder.ts";
 import { abandon, type ImportFlags, importFrom } from "../backup/import.ts";
 import { verify } from "../backup/verify.ts";
 import { wholeNumber, withTarget } from "../connection/flags.ts";
 import { orProblem } from "../connection/target.ts";
+import { readRecord } from "../hosts/record.ts";
+import { installationOf } from "../system/paths.ts";
 
 const KEEP_DAYS_MAX = 3_650;
+
+/** A restored cluster may take over the directory that it was restored from, which for a rehearsal is production's. */
+function refuseRehearsal(): void {
+  const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
+  if (paths !== undefined && readRecord(paths.hosts)?.rehearsal !== undefined)
+    throw new Problem(
+      "This server is a rehearsal, so its backup could replace production's. To save its data, use `troika export`.",
+    );
+}
 
 export function backupCommand(command: Command): void {
   withTarget(command)
@@ -44,6 +55,7 @@ export function backupCommand(command: Command): void {
       ) => {
         if ([folder, flags.install].includes("")) throw new UsageProblem("The directory name is empty.");
         if (flags.verify) return verify(folder, flags.json);
+        if (flags.install === undefined) refuseRehearsal();
         if (flags.install === undefined) return orProblem("The backup failed", backUp(folder, flags));
         const [{ installBackup }, { thisMachine }] = await Promise.all([
           import("../install/backup.ts"),

@@ -73,6 +73,10 @@ function addInstallVerbs(command: Command): void {
     )
     .option("--backup-to <folder>", "back up to this directory now and every night")
     .option("--restore <folder>", "restore the server from a --backup-to directory or one of its generations")
+    .option(
+      "--rehearsal",
+      "with --restore: test the backup on a spare machine while production keeps running",
+    )
     .option("--accept-loss", "restore a backup even if files are missing, truncated or damaged")
     .option("--reuse-bucket", "with --restore: reuse the old server's S3 bucket; the old server must be gone")
     .option("--force", "restart this host even if that makes the cluster temporarily unavailable")

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Command, OptionValues } from "commander";
 import { addresses } from "../../process/addresses.ts";
 import { UsageProblem } from "../../process/problem.ts";
-import { PATHS } from "../system/paths.ts";
+import { installationOf, PATHS } from "../system/paths.ts";
 import { REPLICA_COUNTS, type ReplicaCount } from "./running.ts";
 
 /** Selects a local cluster. */
@@ -71,9 +71,13 @@ export function withTarget(command: Command, needsCluster = (_: OptionValues) =>
     )
     .option("--json", "print JSON")
     .hook("preAction", async (_, called) => {
+      if (!needsCluster(called.opts())) return;
       // Only root sees this file.
-      if (!existsSync(join(PATHS.admin, "url")) || !needsCluster(called.opts())) return;
-      (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
+      if (existsSync(join(PATHS.admin, "url")))
+        (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
+      const { TROIKA_TOKEN_FILE } = process.env;
+      const paths = installationOf(TROIKA_TOKEN_FILE) ?? installationOf(TROIKA_TOKEN_FILE, "job");
+      if (paths !== undefined) (await import("./own-host.ts")).trustOwnHost(paths);
     });
   return withChoice(command).optionsGroup("Options:");
 }

@@ -1,4 +1,6 @@
 /** The names and addresses by which clients know the hosts. They need not be a machine's own, as behind NAT or a load balancer. */
+
+import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { UsageProblem } from "../../process/problem.ts";
@@ -59,14 +61,24 @@ function soleAddress(settings: HostSettings): string | undefined {
   return /^(\[.*|[\d.]+)$/.test(hostname) && !["0.0.0.0", "[::]"].includes(hostname) ? hostname : undefined;
 }
 
+/** Whether a certificate in PEM format is valid for the name or IP address in `url`. */
+export function coversUrl(certificate: string, url: string): boolean {
+  const [leaf, name] = [new X509Certificate(certificate), new URL(url).hostname.replace(/^\[(.*)\]$/, "$1")];
+  return (isIP(name) === 0 ? leaf.checkHost(name) : leaf.checkIP(name)) !== undefined;
+}
+
 /**
  * The addresses at which this host serves clients: at its first public name, and at the host name of its peer address. The second one is
- * needed because several hosts can share a public name.
+ * needed because several hosts can share a public name. A publicly trusted certificate rarely covers that second address, so such a host
+ * reports every name that its certificate does cover. Any of them may lead to another host of the cluster.
  */
-export function ownClientUrls(settings: HostSettings): readonly string[] {
+export function ownClientUrls(settings: HostSettings, publicCertificate?: string): readonly string[] {
   const named = (settings.public_names ?? []).map(urlHost).filter((name) => !isLoopback(name));
   const own = soleAddress(settings) ?? new URL(settings.peers[settings.replica] ?? settings.public).hostname;
-  return [...new Set([...named.slice(0, 1), own])].map((host) => urlAt(host, settings));
+  const urlsOf = (names: readonly string[]) =>
+    [...new Set([...names, own])].map((host) => urlAt(host, settings));
+  const covered = publicCertificate ? urlsOf(named).filter((url) => coversUrl(publicCertificate, url)) : [];
+  return covered.length > 0 ? covered : urlsOf(named.slice(0, 1));
 }
 
 /** The address at which a host's own machine reaches it, wherever its names point. `host.pem` covers it. */

@@ -30,6 +30,8 @@ const record = z.looseObject({
   join: pendingJoin.optional(),
   /** Invitations pass it on, so that every host of a restored cluster has it. */
   old_cluster: oldCluster.optional(),
+  /** Set if the server only rehearses a restore. `bucket` identifies production's bucket, which it must never use. */
+  rehearsal: z.object({ bucket: z.string().optional() }).optional(),
   restore: z
     .object({
       folder: z.string(),

@@ -12,7 +12,7 @@ import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
 import { credentialFiles, readCredentials } from "../tokens/credentials.ts";
 import { BACKUP_UNIT, backupPlace, requireNoOtherJob, runBackupJob, writeBackupUnits } from "./backup-job.ts";
-import { type Machine, perform, provideNode } from "./machine.ts";
+import { type Machine, perform, preparePrograms } from "./machine.ts";
 import { mountOf } from "./mounts.ts";
 import { acceptedSession } from "./session.ts";
 
@@ -47,7 +47,7 @@ export async function installBackup(
   const newest = async () => (await readManifest(folder).catch(() => undefined))?.export_id;
 
   await perform(machine, [
-    ...provideNode(machine),
+    ...preparePrograms(machine),
     [`Write ${paths.job}`, writeSettings],
     [`Install the nightly backup to ${folder}`, () => writeBackupUnits(machine, place, false)],
     [

@@ -157,7 +157,11 @@ export class ClusterLink extends HostLink {
 
 function reasonOf(error: NodeJS.ErrnoException): string {
   if (error.name === "AbortError") return "timed out";
-  if (error instanceof HostResponseError ? error.status === 403 : error.message.includes("certificate"))
-    return `it has different keys, so write a new invitation there (${error.message})`;
+  const { code = "" } = error;
+  if (/EXPIRED|NOT_YET_VALID/.test(code))
+    return "a certificate has expired or isn't valid yet, so check both clocks, and rerun the installer there";
+  if (error instanceof HostResponseError ? error.status === 403 : /CERT|UNKNOWN_CA|LEAF_SIGNATURE/.test(code))
+    return "it has different keys, so create a new invitation there";
+  if (code === "ECONNREFUSED") return "connection refused";
   return error.message || (error.code ?? "no response");
 }

@@ -5,11 +5,18 @@ import { writePrivate } from "../../process/files/private-folder.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { INVITED_MARKER } from "../../src/replica/membership/joined-marker.ts";
 import { storeFolder } from "../disk-store/folder.ts";
-import { type HostSettings, readSettings, readVariables } from "../host-settings/settings.ts";
+import {
+  type HostSettings,
+  PUBLIC_CERTIFICATE,
+  readSettings,
+  readVariables,
+} from "../host-settings/settings.ts";
 import { jsonText } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 
 export type Texts = Readonly<Record<string, string>>;
+
+export type KeyPairNames = Readonly<Record<"key" | "certificate", string>>;
 
 export interface HostFiles {
   readonly settings: HostSettings;
@@ -19,7 +26,7 @@ export interface HostFiles {
   readonly hasStore: boolean;
 }
 
-const TLS_FILES = ["ca.pem", "host.key", "host.pem", "public.key", "public.pem"];
+const TLS_FILES = ["ca.pem", "host.key", "host.pem"];
 
 /** Returns the contents of those files that exist. */
 export function textsIn(folder: string, names: readonly string[]): Texts {
@@ -27,11 +34,26 @@ export function textsIn(folder: string, names: readonly string[]): Texts {
   return Object.fromEntries(found.map((name) => [name, readText(join(folder, name))]));
 }
 
+/** Leaves out a file that a renewal has made unreadable, because only a restart needs it. `requireKeyPairs` reports it. */
+export function readPublicPair(folder: string, names: KeyPairNames): Texts {
+  const entries = (["key", "certificate"] as const).flatMap((part) => {
+    try {
+      return [[PUBLIC_CERTIFICATE[part], readText(join(folder, names[part]))]];
+    } catch {
+      return [];
+    }
+  });
+  return Object.fromEntries(entries);
+}
+
 export function readHost(directory: string): Promise<HostFiles> {
   return asOwnerOf(directory, () => ({
     settings: readSettings(directory),
     variables: readVariables(join(directory, "variables.json")),
-    tls: textsIn(join(directory, "tls"), TLS_FILES),
+    tls: {
+      ...textsIn(join(directory, "tls"), TLS_FILES),
+      ...readPublicPair(join(directory, "tls"), PUBLIC_CERTIFICATE),
+    },
     hasStore: existsSync(storeFolder(directory)),
   }));
 }

@@ -1,5 +1,7 @@
 /** Starts the service of a host, and waits for evidence that this release runs there. */
 
+import { constants, existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
+import { dirname } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { localUrl } from "../host-settings/public-names.ts";
@@ -10,9 +12,9 @@ import { pathsIn } from "../system/paths.ts";
 import { hostUnit } from "../system/units.ts";
 import { ownHost, ownView } from "./cluster-link.ts";
 import { type HostFiles, publicCertificate, readHost } from "./host-files.ts";
-import type { Machine } from "./machine.ts";
+import { closedOnWayTo, type Machine } from "./machine.ts";
 import { probe } from "./probe.ts";
-import { restart, troikaCommand, writeUnit } from "./systemd.ts";
+import { restart, troikaCommand, unitWord, writeUnit } from "./systemd.ts";
 
 export const HOST_USER = "troika";
 export const HOST_UNIT = "troika.service";
@@ -43,7 +45,30 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
   // The first server's host.json does not name the hosts that it has invited.
   if (((await ownView(ownHost(host)))?.voters ?? 1) > 1) return;
   const ready = await probe(`${url}/readyz`);
-  if (ready.status !== 200) throw new Error(JSON.parse(ready.body).detail);
+  if (ready.status === 200) return;
+  const { code, detail } = JSON.parse(ready.body);
+  // Waiting doesn't bring a lost database back.
+  throw code === "storage-lost" ? new Problem(`The server can't start: ${detail}.`) : new Error(detail);
+}
+
+const isLink = (path: string): boolean =>
+  lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
+
+/** @throws {Problem} if the host's directory is a symbolic link that the service couldn't follow */
+export function requireUsableLink(root: string): void {
+  const { host } = pathsIn(root);
+  if (!isLink(host)) return;
+  if (!existsSync(host))
+    throw new Problem(
+      `${host} is a link to ${readlinkSync(host)}, which doesn't exist. Mount its disk, or create that directory.`,
+    );
+  const target = realpathSync(host);
+  unitWord(target);
+  const closed = closedOnWayTo(dirname(target), constants.S_IXOTH);
+  if (closed !== undefined)
+    throw new Problem(
+      `${host} is a link to ${target}, but the service has no access to ${closed}. Replace the link with a bind mount.`,
+    );
 }
 
 export async function startService(machine: Machine): Promise<void> {
@@ -51,11 +76,15 @@ export async function startService(machine: Machine): Promise<void> {
   const host = await readHost(directory);
   const isLowPort = listeningAt(host.settings.public).port < FIRST_UNPRIVILEGED_PORT;
   // The unit has no text from host.json, which the service can write.
-  const unit = hostUnit("host", {
-    user: HOST_USER,
-    command: troikaCommand(machine, "serve", directory),
-    settings: isLowPort ? ["AmbientCapabilities=CAP_NET_BIND_SERVICE"] : [],
-  });
+  const unit = hostUnit(
+    "host",
+    {
+      user: HOST_USER,
+      command: troikaCommand(machine, "serve", directory),
+      settings: isLowPort ? ["AmbientCapabilities=CAP_NET_BIND_SERVICE"] : [],
+    },
+    isLink(directory) ? unitWord(realpathSync(directory)) : undefined,
+  );
   await writeUnit(machine, HOST_UNIT, unit);
   await restart(machine, HOST_UNIT, START_MS, () => requireAnswer(directory, host));
 }

@@ -3,16 +3,18 @@ import { chmodSync, existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { VERSION } from "../../src/config/version.ts";
+import { trustOwnHost } from "../connection/own-host.ts";
 import { type InstallRecord, updateRecord } from "../hosts/record.ts";
 import type { Paths } from "../system/paths.ts";
 import { freePort } from "../system/ports.ts";
 import { readTokens } from "../tokens/secrets-file.ts";
+import { keyPairError } from "./certificates.ts";
 import { forbidFounding, type HostFiles, readHost, type Texts, textsIn, writeHost } from "./host-files.ts";
 import { HOST_USER, isAlone, startService } from "./host-service.ts";
-import { ensureUser, type Machine, provideNode, type Step } from "./machine.ts";
+import { ensureUser, type Machine, preparePrograms, type Step } from "./machine.ts";
 import { realPath } from "./mounts.ts";
 import type { InstallOptions } from "./options.ts";
-import { dropRefusedToken, dropTokensOfOthers, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
+import { confirmToken, dropTokensOfOthers, ensureToken, tokenName, writeAddress } from "./own-tokens.ts";
 import type { Plan } from "./plan.ts";
 import type { Restore } from "./plan-restore.ts";
 import type { Source } from "./plan-source.ts";
@@ -82,25 +84,27 @@ export function prepareSteps(
   }
   return [
     [`Set up the user ${HOST_USER} and ${paths.host}`, () => createDirectories(machine, paths)],
-    ...provideNode(machine),
+    ...preparePrograms(machine),
     [preparationOf(installation), prepare],
   ];
 }
 
-async function writeCredentials(
-  { paths, plan }: Installation,
-  folder: string,
-  stem: string,
-  role: "operator" | "backup",
-): Promise<void> {
-  const host = await readHost(paths.host);
+interface OwnToken {
+  readonly folder: string;
+  /** Creates the token, unless the host's settings already list it. */
+  readonly ensure: () => Promise<void>;
+}
+
+/** Returns the tokens that root and the backup job need. */
+function ownTokens({ paths, plan }: Installation, host: HostFiles): readonly OwnToken[] {
   // A first token would lock out the clients of a host that has none.
-  if (plan.source.type === "given" && readTokens(paths.variables, host.variables).length === 0) return;
-  // This asks the running host at its old address, so the new address is written last.
-  await dropRefusedToken(folder);
-  const name = isAlone(host) ? stem : tokenName(stem, host.settings.replica);
-  await ensureToken(paths.variables, folder, name, role);
-  await writeAddress(folder, host);
+  if (plan.source.type === "given" && readTokens(paths.variables, host.variables).length === 0) return [];
+  function token(folder: string, stem: string, role: "operator" | "backup"): OwnToken {
+    const name = isAlone(host) ? stem : tokenName(stem, host.settings.replica);
+    return { folder, ensure: () => ensureToken(paths.variables, folder, name, role) };
+  }
+  const admin = token(paths.admin, "admin", "operator");
+  return plan.backup === undefined ? [admin] : [admin, token(paths.job, "nightly-backup", "backup")];
 }
 
 /** Writes the host's directory, and the credentials of root and the backup job. */
@@ -113,8 +117,10 @@ async function placeHost(installation: Installation, host: HostFiles, is_joining
   await writeHost(paths.host, host);
   // Root's copy of the tokens is deleted only once the host has its own.
   if (plan.source.type !== "given") await adopt(paths, replicaOf(plan.source));
-  await writeCredentials(installation, paths.admin, "admin", "operator");
-  if (plan.backup !== undefined) await writeCredentials(installation, paths.job, "nightly-backup", "backup");
+  for (const { folder, ensure } of ownTokens(installation, await readHost(paths.host))) {
+    await ensure();
+    await writeAddress(folder, host);
+  }
   await dropTokensOfOthers(paths.variables, host.settings.replica);
   // Everything is on disk before the service starts to accept data.
   await syncDisks(installation);
@@ -130,18 +136,21 @@ export function startStep(installation: Installation, { is_joining = false } = {
     // A restored public certificate is handed to the host only once. A later run would overwrite a renewed one.
     for (const name of ["public.pem", "public.key"]) rmSync(join(own, "tls", name), { force: true });
     await startService(machine);
+    trustOwnHost(paths);
+    for (const { folder, ensure } of ownTokens(installation, await readHost(paths.host)))
+      await confirmToken(folder, ensure);
   }
   return [`Install troika.service and start version ${VERSION}`, start];
 }
 
 /** A write by a client would make it impossible to finish the import. So the host listens on a random loopback port, even after a reboot. */
-export function importStep(installation: Installation, { record, server }: Restore): Step {
+export function importStep(installation: Installation, { record, server, rehearsal }: Restore): Step {
   const { machine, paths, options, plan } = installation;
   const own = join(paths.hosts, replicaOf(plan.source));
   async function importUnseen(): Promise<void> {
     const host = await readHost(own);
     const settings = { ...host.settings, public: `https://127.0.0.1:${await freePort()}` };
-    // The operator's public certificate is left out, because it may not cover the loopback address.
+    // The operator's public certificate is installed after the import.
     const tls = textsIn(join(own, "tls"), ["ca.pem", "host.key", "host.pem"]);
     await placeHost(installation, { ...host, settings, tls }, false);
     await startService(machine);
@@ -152,7 +161,8 @@ export function importStep(installation: Installation, { record, server }: Resto
       "The restore is incomplete, so the server is not accepting clients yet.",
     );
     // The certificate is saved first, because a run that finds `is_imported` skips this step.
-    await writePrivate(join(own, "tls"), server.tls);
+    if (rehearsal === undefined && keyPairError(server.tls) === undefined)
+      await writePrivate(join(own, "tls"), server.tls);
     await updateRecord(paths.hosts, { restore: { ...record, is_imported: true } });
   }
   return [`Import ${record.folder} before accepting clients`, importUnseen];

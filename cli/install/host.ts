@@ -29,6 +29,8 @@
  *   and takes no path or unit text from them. The service can't read the CA's key or cluster.key.
  * - An installed host has a single copy of its tokens, in its variables.json.
  * - A restored host is out of its clients' reach until the import is complete.
+ * - A rehearsal never writes to production's bucket or backups, and doesn't take its names.
+ * - Settings and certificates are validated before a restart, and the host's own tokens are tested after it.
  * - An invited host never bootstraps a cluster.
  * - Without --force, no host is restarted if that would cost a working cluster its quorum because another voter is unhealthy.
  *   A cluster of one or two voters always pauses for a restart.
@@ -68,9 +70,9 @@ function upgradeSteps(installation: Installation): readonly Step[] {
 
 /** The host starts twice: on a private port for the import, and then at its public address. */
 function restoreSteps(installation: Installation, restore: Restore): readonly Step[] {
-  const { record, old_cluster, server } = restore;
+  const { record, old_cluster, rehearsal, server } = restore;
   return [
-    ...prepareSteps(installation, { restore: record, old_cluster }, server.authority),
+    ...prepareSteps(installation, { restore: record, old_cluster, rehearsal }, server.authority),
     importStep(installation, restore),
     ...moveFilesSteps(installation),
     startStep(installation),
@@ -155,7 +157,7 @@ export async function installHost(machine: Machine, options: InstallOptions): Pr
     // The run that completes a failed one may no longer know that it follows a restore.
     for (const warning of plan.warnings) warn(warning);
   }
-  if (plan.backup !== undefined || hasClusterJob(machine)) return;
+  if (plan.backup !== undefined || plan.isRehearsal || hasClusterJob(machine)) return;
   warn(
     isHandWritten(machine, BACKUP_UNIT)
       ? `${BACKUP_UNIT} was installed by hand, and still runs its own copy of Troika. To replace it, add --backup-to FOLDER`

@@ -60,9 +60,10 @@ export async function runTroika(
 }
 
 /** Returns the first folder or file on the way to `path` that a service cannot use. */
-function closedOnWayTo(path: string): string | undefined {
-  return [...entriesTo(path)].find((entry) => HIDDEN.test(entry.path) || (entry.stats.mode & 0o005) !== 0o005)
-    ?.path;
+export function closedOnWayTo(path: string, needed = 0o005): string | undefined {
+  return [...entriesTo(path)].find(
+    (entry) => HIDDEN.test(entry.path) || (entry.stats.mode & needed) !== needed,
+  )?.path;
 }
 
 /** Returns a path that still leads to Node after its upgrades. A folder that is named after a version or revision disappears then. */
@@ -92,7 +93,7 @@ export function requireInstallable({ uid, hasSystemd, execPath, installation }: 
       "This machine does not run systemd. Let your own service manager start `troika serve` or the pool: see docs/reference/hosts.md and docs/containers.md.",
     );
   if (uid !== 0) throw new Problem("Only root can install a service: rerun the command with sudo.");
-  const [closedNode, closedPackage] = [execPath, installation].map(closedOnWayTo);
+  const [closedNode, closedPackage] = [execPath, installation].map((path) => closedOnWayTo(path));
   const isArchive = execPath === join(installation, "bin/node");
   if (isArchive && closedNode !== undefined)
     throw new Problem(
@@ -124,13 +125,35 @@ export function thisMachine(): Machine {
 }
 
 /** Copies a Node that has no lasting path, or lies in npm's cache of root. A service may have no registry from which to fetch its own. */
-export function provideNode({ node }: Machine): readonly Step[] {
+function provideNode({ node }: Machine): readonly Step[] {
   if (node !== PATHS.node) return [];
   async function copy(): Promise<void> {
     mkdirSync(dirname(node), { recursive: true });
     await writeWhole(new Map([[node, readFileSync(process.execPath)]]), 0o755);
   }
   return [[`Copy Node ${process.versions.node} to ${node}`, copy]];
+}
+
+/**
+ * Files that are unpacked under /usr/local/lib inherit SELinux's label for libraries. systemd would run such a
+ * program without executable memory, and Node would abort. `restorecon` labels those in `bin` as programs.
+ */
+function labelPrograms({ root, node, run }: Machine): readonly Step[] {
+  if (!existsSync(join(root, "sys/fs/selinux/enforce"))) return [];
+  const folders = [INSTALLATION, ...(node === PATHS.node ? [dirname(node)] : [])];
+  const label = () =>
+    run("restorecon", "-R", ...folders).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "ENOENT") throw error;
+      throw new Problem(
+        "SELinux is enabled, but restorecon is missing. Install policycoreutils, and rerun the command.",
+      );
+    });
+  return [["Label the programs for SELinux", label]];
+}
+
+/** The steps that every installer takes before a service can run Troika. */
+export function preparePrograms(machine: Machine): readonly Step[] {
+  return [...provideNode(machine), ...labelPrograms(machine)];
 }
 
 export async function ensureUser({ run }: Machine, name: string): Promise<void> {

@@ -1,19 +1,21 @@
 /** What `hosts install` says when it has succeeded. */
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { isFirstAdmin } from "../../src/config/tokens.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { remindOfFinalizing } from "../cluster/finalize-reminder.ts";
-import { advertisedUrls, localUrl, urlAt, urlHost } from "../host-settings/public-names.ts";
+import { advertisedUrls, coversUrl, localUrl, urlAt, urlHost } from "../host-settings/public-names.ts";
 import type { Paths } from "../system/paths.ts";
-import { print } from "../terminal/output.ts";
+import { print, warn } from "../terminal/output.ts";
 import { readTokens } from "../tokens/secrets-file.ts";
+import { validityError } from "./certificates.ts";
 import { ownHost, ownView, peersIn } from "./cluster-link.ts";
-import { type HostFiles, readHost, textsIn } from "./host-files.ts";
+import { type HostFiles, publicCertificate, readHost, textsIn } from "./host-files.ts";
 import type { Joined } from "./join.ts";
 import { oldClusterIn } from "./old-cluster.ts";
 import type { Plan } from "./plan.ts";
-import { probe } from "./probe.ts";
+import { identityAt, probe } from "./probe.ts";
 import { FIRST_REPLICA } from "./root-folder.ts";
 
 function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_replaced }: Joined): void {
@@ -66,29 +68,66 @@ function printRestored({ settings }: HostFiles, old_urls: readonly string[]): vo
   );
 }
 
+/** Returns the addresses that lead to this host, which are the only ones where its own token works. */
+async function ownUrls(host: HostFiles, isAlone: boolean): Promise<readonly string[]> {
+  const { settings } = host;
+  if (isAlone) return advertisedUrls(settings);
+  const direct = urlAt(new URL(settings.peers[settings.replica] ?? "").hostname, settings);
+  if (publicCertificate(host) === undefined) return [direct];
+  const named = (settings.public_names ?? []).map((name) => urlAt(urlHost(name), settings));
+  const [own, ...others] = await Promise.all([localUrl(settings), ...named].map(identityAt));
+  return [...new Set([...named.filter((_, at) => own && isDeepStrictEqual(others[at], own)), direct])];
+}
+
+/** @param urls The addresses at which clients are expected to reach this host. */
+function warnOfCertificate({ tls }: HostFiles, urls: readonly string[]): void {
+  const certificate = tls["public.pem"];
+  if (certificate === undefined) {
+    if ("public.key" in tls) warn("tls/public.key is ignored, because there is no public.pem next to it");
+    return;
+  }
+  const invalid = validityError(certificate);
+  if (invalid !== undefined)
+    warn(`public.pem ${invalid}, so clients and pools can't connect until you replace it`);
+  const uncovered = urls.filter((url) => !coversUrl(certificate, url));
+  if (uncovered.length > 0)
+    warn(
+      `public.pem doesn't cover ${uncovered.join(" or ")}, so clients and pools can't connect there. Give each host a --public-name, and use a certificate that covers all of them`,
+    );
+}
+
 export async function printNextSteps(
   paths: Paths,
-  { source }: Plan,
+  { source, isRehearsal }: Plan,
   joined: Joined | undefined,
 ): Promise<void> {
   const host = await readHost(paths.host);
   const { settings } = host;
-  const isAlone = (await ownView(ownHost(host)))?.members.length === 1;
-  // A host's own token works only at its own address.
-  const { hostname } = new URL(settings.peers[settings.replica] ?? "");
-  const url = isAlone ? advertisedUrls(settings)[0] : urlAt(hostname, settings);
+  const view = await ownView(ownHost(host));
+  const isAlone = view?.members.length === 1;
+  const [urls, certificate] = [await ownUrls(host, isAlone), publicCertificate(host)];
+  const url = urls.find((one) => certificate !== undefined && coversUrl(certificate, one)) ?? urls[0];
   print("");
   print(`Troika ${VERSION} is running. Its dashboard is at ${url}/dashboard`);
   if ("token" in textsIn(paths.admin, ["token"]))
     print(`To sign in, use the token in ${join(paths.admin, "token")}.`);
   const old = oldClusterIn(paths.hosts);
   if (joined !== undefined) printJoined(host, joined);
+  else if (isRehearsal)
+    print(
+      "This is a rehearsal, so leave production and its DNS names as they are. Check the result with `sudo troika cluster --check` and `sudo troika tasks`. Then uninstall this server, because it holds production's data and keys: see docs/one-server.md#uninstall.",
+    );
   else if (isAlone && old !== undefined) printRestored(host, old.urls);
   else if (isAlone) print(`To add a proving machine: sudo troika token gpu-1 prover --out gpu-1`);
   else print("This is one of several hosts. To check all of them: sudo troika cluster --check");
   const invitation = source.type === "invited" ? source.invitation.written_to : "the invitation";
   if (joined !== undefined)
     print(`Delete ${invitation}, and any other copy: it still gives full control of the cluster.`);
+  const advertised = advertisedUrls(view ? { ...settings, peers: peersIn(view) } : settings);
+  warnOfCertificate(
+    host,
+    urls.filter((one) => advertised.includes(one)),
+  );
   const health = probe(`${localUrl(settings)}/replicas/${settings.replica}/health`);
   await remindOfFinalizing(health.then(({ body }) => JSON.parse(body)));
 }

@@ -8,24 +8,14 @@ import { readSettings } from "../host-settings/settings.ts";
 import { type OldCluster, readRecord } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { installationOf } from "../system/paths.ts";
-import { probe } from "./probe.ts";
+import { identityAt } from "./probe.ts";
 
-/** An old host without a quorum needs about two seconds. A machine that is off must not hold up the check for long. */
-const HEALTH_MS = 5_000;
-
-/** Returns undefined unless the cluster of this machine's host was restored. */
+/** Returns undefined unless the cluster of this machine's host has replaced another one. A rehearsal replaces nothing. */
 export function oldClusterIn(hosts: string): OldCluster | undefined {
-  const { old_cluster, restore } = readRecord(hosts) ?? {};
+  const { old_cluster, restore, rehearsal } = readRecord(hosts) ?? {};
+  if (rehearsal !== undefined) return undefined;
   // Releases up to 0.8.0 recorded only the addresses.
   return old_cluster ?? (restore && { urls: restore.old_urls });
-}
-
-/** Returns undefined unless a replica responds at `url`. A host that waits to join the new cluster is blank. */
-async function replicaAt(url: string): Promise<{ readonly founding_id?: string } | undefined> {
-  const raft = await probe(`${url}/health`, HEALTH_MS)
-    .then(({ body }) => JSON.parse(body).raft)
-    .catch(() => undefined);
-  return typeof raft?.role === "string" && raft.role !== "blank" ? raft : undefined;
 }
 
 /**
@@ -38,7 +28,7 @@ export async function servingOldHosts(token_file: string | undefined): Promise<r
   if (paths === undefined || old === undefined) return [];
   // The command's own addresses may be public names that still lead to the old cluster.
   const here = localUrl(await asOwnerOf(paths.host, () => readSettings(paths.host)));
-  const [own, ...others] = await Promise.all([here, ...old.urls].map(replicaAt));
+  const [own, ...others] = await Promise.all([here, ...old.urls].map(identityAt));
   return old.urls.filter((_, at) => {
     const other = others[at];
     if (other === undefined || (own !== undefined && other.founding_id === own.founding_id)) return false;

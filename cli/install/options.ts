@@ -8,6 +8,7 @@ export interface InstallOptions {
   readonly variables?: string;
   readonly backupTo?: string;
   readonly restore?: string;
+  readonly rehearsal?: boolean;
   readonly reuseBucket?: boolean;
   readonly acceptLoss?: boolean;
   readonly force?: boolean;

@@ -1,13 +1,14 @@
 /** The tokens that a server itself uses: one for root's commands, and one for the backup job. */
 
-import { X509Certificate } from "node:crypto";
-import { existsSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { writePrivate } from "../../process/files/private-folder.ts";
+import { Problem } from "../../process/problem.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import { createClient } from "../../src/client/index.ts";
 import { endsWithHost, type Role } from "../../src/config/tokens.ts";
-import { clientUrls, localUrl, urlAt } from "../host-settings/public-names.ts";
+import { localUrl } from "../host-settings/public-names.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import {
@@ -17,20 +18,36 @@ import {
   withTokensLocked,
   writeTokens,
 } from "../tokens/secrets-file.ts";
-import { type HostFiles, publicCertificate, textsIn } from "./host-files.ts";
+import { type HostFiles, textsIn } from "./host-files.ts";
 
 /** Each of several hosts has its own tokens, which stop working when it is replaced. Their names tell them apart in logs and lists. */
 export const tokenName = (stem: string, replica: string): string => `${stem}-${replica}`;
 
-/** The cluster can revoke a token that the file still has. Only a running host can tell, so the token is kept if there is no response. */
-export async function dropRefusedToken(folder: string): Promise<void> {
-  if (!["url", "token"].every((name) => existsSync(join(folder, name)))) return;
-  try {
-    const credentials = readCredentials(folder);
-    trustAuthority(credentials);
-    await createClient({ url: credentials.url, token: credentials.token, retry_for_ms: 0 }).session();
-  } catch (error) {
-    if (hasCode(error, "unauthorized")) rmSync(join(folder, "token"));
+const TOKEN_CHECK_MS = 30_000;
+const RETRY_MS = 250;
+
+/**
+ * Waits until the running host accepts the token in `folder`.
+ * @param create Writes a new token. The cluster can revoke a token that the host's settings still list.
+ */
+export async function confirmToken(folder: string, create: () => Promise<void>): Promise<void> {
+  trustAuthority(readCredentials(folder));
+  let isReplaced = false;
+  for (const deadline = performance.now() + TOKEN_CHECK_MS; ; await sleep(RETRY_MS)) {
+    const { url, token } = readCredentials(folder);
+    try {
+      await createClient({ url, token, retry_for_ms: 0 }).session();
+      return;
+    } catch (error) {
+      if (hasCode(error, "unauthorized") && !isReplaced) {
+        rmSync(join(folder, "token"));
+        await create();
+        isReplaced = true;
+      } else if (performance.now() > deadline)
+        throw new Problem(
+          `The host is running, but the token in ${folder} doesn't work: ${(error as Error).message}. Check \`journalctl -u troika\`, and rerun the installer.`,
+        );
+    }
   }
 }
 
@@ -61,19 +78,9 @@ export function dropTokensOfOthers(file: string, replica: string): Promise<void>
   return withTokensLocked(file, () => asOwnerOf(file, drop));
 }
 
-/** A host's own token works only there, and an operator's own certificate may cover only a public name. */
-function ownUrl(host: HostFiles): string {
-  const { settings } = host;
-  const certificate = publicCertificate(host);
-  if (certificate === undefined) return localUrl(settings);
-  const { hostname } = new URL(settings.peers[settings.replica] ?? "");
-  const isCovered = new X509Certificate(certificate).checkHost(hostname) !== undefined;
-  return isCovered ? urlAt(hostname, settings) : clientUrls(settings).join(",");
-}
-
-/** Completes the credentials in `folder`. */
+/** Completes the credentials in `folder`. A host's own token works only there, so they never use a public name. */
 export function writeAddress(folder: string, host: HostFiles): Promise<void> {
-  const url = ownUrl(host);
+  const url = localUrl(host.settings);
   const authority = host.tls["ca.pem"];
   return writePrivate(folder, { url, ...(authority !== undefined && { "ca.pem": authority }) });
 }

@@ -19,14 +19,14 @@ async function planNewPlace(
   given: string,
   restore: Restore | undefined,
 ): Promise<BackupPlace> {
-  const { paths, record } = found;
-  const own = found.type === "empty" ? undefined : { host: found.host, admin: paths.admin };
+  const { record } = found;
+  const own = found.type === "empty" ? undefined : found.host;
   const { folder, mount } = backupPlace(root, given);
   const restored = restore?.record ?? record?.restore;
   const cluster =
     source.type === "invited"
       ? { ...source.invitation, public: `https://localhost:${source.invitation.public_port}` }
-      : own?.host.settings;
+      : own?.settings;
   requireNoOtherJob(root, [...(cluster ? clientUrls(cluster) : []), ...(restored?.old_urls ?? [])]);
   const last = await exportIn(folder);
   await requireOwnEntries(folder);

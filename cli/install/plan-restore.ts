@@ -5,7 +5,7 @@ import { EXPORT } from "../backup/export-file.ts";
 import { backupWith } from "../backup/generations.ts";
 import { notedFounding } from "../backup/last-backup.ts";
 import { checkFiles, requireWhole, withExport } from "../backup/opened-backup.ts";
-import type { OldCluster } from "../hosts/record.ts";
+import type { InstallRecord, OldCluster } from "../hosts/record.ts";
 import type { Paths } from "../system/paths.ts";
 import { textsIn } from "./host-files.ts";
 import type { Found, Installed, RestoreRecord } from "./inspect.ts";
@@ -18,6 +18,7 @@ export interface Restore {
   readonly record: RestoreRecord;
   readonly server: ServerBackup;
   readonly old_cluster: OldCluster;
+  readonly rehearsal?: InstallRecord["rehearsal"];
 }
 
 /** @param begun the export that this machine has begun to import. A later backup may have made it a generation. */

@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { readVariables } from "../host-settings/settings.ts";
 import { PUBLIC_PORT } from "../hosts/init.ts";
+import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { portState } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
@@ -40,6 +41,13 @@ export async function givenVariables({ variables: file }: InstallOptions): Promi
   return file === undefined ? {} : asOwnerOf(file, () => readVariables(file));
 }
 
+async function requireFreePort(port: number): Promise<void> {
+  if ((await portState(port)) !== "free")
+    throw new Problem(
+      `Port ${port} is in use by another program. Stop it, or choose another port with --public-port.`,
+    );
+}
+
 async function planNewCluster(options: InstallOptions, old: ServerBackup | undefined): Promise<NewCluster> {
   const public_names = options.publicName ?? (old && (await restoredNames(old)));
   if (public_names === undefined)
@@ -53,11 +61,7 @@ async function planNewCluster(options: InstallOptions, old: ServerBackup | undef
   const publicPort = options.publicPort ?? old?.public_port ?? PUBLIC_PORT;
   const peerPort =
     publicPort + (publicPort + PEER_PORT_OFFSET < 2 ** 16 ? PEER_PORT_OFFSET : -PEER_PORT_OFFSET);
-  for (const port of [publicPort, peerPort])
-    if ((await portState(port)) !== "free")
-      throw new Problem(
-        `Port ${port} is in use by another program. Stop it, or choose other ports with --public-port.`,
-      );
+  for (const port of [publicPort, peerPort]) await requireFreePort(port);
   return { type: "new", public_names, publicPort, peerPort, variables };
 }
 
@@ -101,6 +105,8 @@ async function planUpgradeSource(found: Installed, options: InstallOptions): Pro
   const { directory, publicName, publicPort, restore } = options;
   const host = directory === undefined ? found.host : await readHost(resolve(directory));
   if (!isSameHost(found.host, host)) throw anotherHost(found, directory ?? "");
+  if (publicPort !== undefined && publicPort !== listeningAt(found.host.settings.public).port)
+    await requireFreePort(publicPort);
   const replica = await replicaWithAuthority(found);
   return replica === undefined
     ? planGiven(host, publicName, publicPort, restore)
@@ -124,7 +130,9 @@ export async function planSource(
     throw new Problem(
       `${directory} is neither an invitation nor the directory of a host. A successful installation deletes its invitation, so omit the directory when you rerun the installer.`,
     );
+  // With production's names, a rehearsal would direct its own clients and pools to production.
+  const defaults = restore?.rehearsal && { publicName: ["localhost"] };
   return found.type === "empty"
-    ? planFirstSource(found, options, restore?.server)
+    ? planFirstSource(found, { ...defaults, ...options }, restore?.server)
     : planUpgradeSource(found, options);
 }

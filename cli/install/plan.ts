@@ -1,11 +1,14 @@
 /** Decides what `hosts install` will do, and rejects what it must not do. Nothing here changes the machine. host.ts has the overview. */
 import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import { UsageProblem } from "../../process/problem.ts";
 import { type PendingJoin, pendingJoin } from "../hosts/record.ts";
 import { pathsIn } from "../system/paths.ts";
 import type { BackupPlace } from "./backup-job.ts";
 import { planBucket } from "./bucket.ts";
+import { keyPairError, requireAcceptedCertificate, requireKeyPairs } from "./certificates.ts";
 import type { Texts } from "./host-files.ts";
+import { requireUsableLink } from "./host-service.ts";
 import { type Found, inspect } from "./inspect.ts";
 import { mountOf } from "./mounts.ts";
 import type { InstallOptions } from "./options.ts";
@@ -13,6 +16,8 @@ import { planBackup } from "./plan-backup.ts";
 import { planRefill, planRestore, type Restore, requireWholeBackup } from "./plan-restore.ts";
 import { givenVariables, planSource, type Source } from "./plan-source.ts";
 import { requireQuorumWithout } from "./quorum.ts";
+import { isRehearsal, requireOtherBucket, requireRehearsalFlags } from "./rehearsal.ts";
+import { bucketOf } from "./restore.ts";
 import type { ServerBackup } from "./server-backup.ts";
 
 export type Case =
@@ -28,6 +33,7 @@ export type Plan = Case & {
   /** The settings of the bucket to which an installed host's files move, if they do. */
   readonly bucket: Texts | undefined;
   readonly backup: BackupPlace | undefined;
+  readonly isRehearsal: boolean;
   readonly warnings: readonly string[];
 };
 
@@ -37,6 +43,8 @@ type Warnings = readonly (string | false)[];
 function requireConsistent(options: InstallOptions): void {
   if (options.reuseBucket && options.restore === undefined)
     throw new UsageProblem("--reuse-bucket requires --restore.");
+  if (options.rehearsal && options.restore === undefined)
+    throw new UsageProblem("--rehearsal requires --restore.");
   if (options.acceptLoss && options.restore === undefined)
     throw new UsageProblem("--accept-loss requires --restore.");
   if ([options.backupTo, options.restore, options.directory].includes(""))
@@ -63,6 +71,7 @@ async function planVariables(
   const given = isGone ? {} : await givenVariables(options);
   if (found.type === "empty") return { bucket: undefined, warnings: [] };
   const { paths, host } = found;
+  for (const variables of [host.variables, given]) requireOtherBucket(found.record?.rehearsal, variables);
   const bucket = await planBucket(paths, host, file ?? "", given);
   const isIgnored = (name: string) => bucket?.[name] === undefined && given[name] !== host.variables[name];
   const warnings = [
@@ -73,8 +82,11 @@ async function planVariables(
   return { bucket, warnings };
 }
 
-function restoreWarnings({ authority, variables }: ServerBackup, source: Source): Warnings {
+function restoreWarnings({ authority, variables, tls }: ServerBackup, source: Source): Warnings {
+  const pairError = keyPairError(tls);
   return [
+    pairError !== undefined &&
+      `the backup's public certificate wasn't restored, because ${pairError}. Install it again: see docs/security.md#use-a-publicly-trusted-certificate`,
     "tokens that were revoked since the backup are valid again, and so are the old secrets of rotated ones. Newer tokens are unknown. Check them with `sudo troika token --list`, and repeat each revocation and rotation",
     authority["ca.key"] === undefined &&
       "the backup contains no CA, so clients and pools need the new ca.pem, unless you have supplied the old CA",
@@ -85,13 +97,34 @@ function restoreWarnings({ authority, variables }: ServerBackup, source: Source)
   ];
 }
 
+async function checkCertificates(found: Found, source: Source, options: InstallOptions): Promise<void> {
+  const { directory, force } = options;
+  const isCopied = source.type === "given" && directory !== undefined;
+  if (isCopied) await requireKeyPairs(resolve(directory), source.host);
+  if (found.type === "empty") return;
+  // The files of a given directory replace the host's, and the host keeps its others.
+  const host = isCopied ? { ...source.host, tls: { ...found.host.tls, ...source.host.tls } } : found.host;
+  await requireKeyPairs(found.paths.host, host, { isRenewed: source.type !== "given" });
+  if (!force) await requireAcceptedCertificate({ ...found, host }, options);
+}
+
 export async function planInstallation(root: string, options: InstallOptions): Promise<Plan> {
   requireConsistent(options);
+  requireUsableLink(root);
   const found = await inspect(pathsIn(root));
+  const rehearses = isRehearsal(found, options);
+  if (rehearses) requireRehearsalFlags(options);
   // A restore supplies the new cluster's names and settings, so it is planned before the source.
-  const restore = await planRestore(found, options);
+  const planned = await planRestore(found, options);
+  const restore =
+    planned && rehearses
+      ? { ...planned, rehearsal: { bucket: bucketOf(planned.server.variables) } }
+      : planned;
+  if (rehearses && found.type === "empty")
+    requireOtherBucket(restore?.rehearsal, await givenVariables(options));
   const refill = await planRefill(found, options);
   const source = await planSource(found, options, restore);
+  await checkCertificates(found, source, options);
   const variables = await planVariables(found, options);
   const backup = await planBackup(root, found, source, options.backupTo, restore);
   const imported = restore?.record.folder ?? refill;
@@ -115,6 +148,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
     source,
     bucket: variables.bucket,
     backup,
+    isRehearsal: rehearses,
     warnings: warnings.filter((warning) => warning !== false),
   };
 }

@@ -18,7 +18,7 @@ import {
   credentialVariables,
   readCredentials,
 } from "../tokens/credentials.ts";
-import { ensureUser, type Machine, perform, provideNode } from "./machine.ts";
+import { ensureUser, type Machine, perform, preparePrograms } from "./machine.ts";
 import { acceptedSession } from "./session.ts";
 import { restart, troikaCommand, writeUnit } from "./systemd.ts";
 
@@ -175,7 +175,7 @@ export async function installPool(machine: Machine, folder: string, given: Varia
 
   await perform(machine, [
     [`Set up the user ${USER}`, () => ensureUser(machine, USER)],
-    ...provideNode(machine),
+    ...preparePrograms(machine),
     [`Write ${paths.poolSettings} and ${paths.pool}`, writeSettings],
     [`Write ${UNIT}`, () => writeUnit(machine, UNIT, unit)],
     [

@@ -8,6 +8,9 @@ import { TLSSocket } from "node:tls";
 const ANSWER_MS = 10_000;
 const BODY_LENGTH_MAX = 65_536;
 
+/** A host without a quorum needs about two seconds. A machine that is off must not hold up a command for long. */
+const HEALTH_MS = 5_000;
+
 export interface Probed {
   readonly status: number;
   readonly body: string;
@@ -31,4 +34,22 @@ export async function probe(url: string, timeout_ms = ANSWER_MS): Promise<Probed
     body,
     shows: (pem) => pem !== undefined && new X509Certificate(pem).fingerprint256 === shown?.fingerprint256,
   };
+}
+
+export interface HostIdentity {
+  readonly host: string | undefined;
+  readonly founding_id: string | undefined;
+}
+
+/**
+ * Asks who is at `url`. Names and certificates can't tell, because hosts share them, even across a restore.
+ * Returns undefined unless a member of a cluster responds. The response isn't authenticated, so it must never
+ * decide where a secret is sent.
+ */
+export async function identityAt(url: string): Promise<HostIdentity | undefined> {
+  const health = await probe(`${url}/health`, HEALTH_MS)
+    .then(({ body }) => JSON.parse(body))
+    .catch(() => undefined);
+  const isMember = typeof health?.raft?.role === "string" && health.raft.role !== "blank";
+  return isMember ? { host: health.host, founding_id: health.raft.founding_id } : undefined;
 }

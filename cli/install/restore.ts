@@ -1,40 +1,26 @@
 /** The parts of `hosts install --restore` that protect the old cluster, and its import. */
 import { Problem } from "../../process/problem.ts";
-import { createChannel } from "../../src/client/channel.ts";
-import { json } from "../../src/client/paths.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
+import { localUrl } from "../host-settings/public-names.ts";
 import { portState } from "../system/ports.ts";
-import { credentialVariables, readCredentials, trustAuthority } from "../tokens/credentials.ts";
+import { credentialVariables } from "../tokens/credentials.ts";
 import { readTokens, withTokens } from "../tokens/secrets-file.ts";
 import type { HostFiles, Texts } from "./host-files.ts";
 import { runTroika } from "./machine.ts";
-import { probe } from "./probe.ts";
+import { identityAt, probe } from "./probe.ts";
 import type { ServerBackup } from "./server-backup.ts";
 
 const BAD_GATEWAY = 502;
 
-interface OwnServer {
-  readonly host: HostFiles;
-  /** The folder with the credentials of root's commands. */
-  readonly admin: string;
-}
-
-async function clusterAt(url: string, admin: string): Promise<string> {
-  const credentials = readCredentials(admin);
-  trustAuthority(credentials);
-  const channel = createChannel({ url, token: credentials.token, retry_for_ms: 0 });
-  const answer = await channel({ method: "GET", path: "/api/v1/overview", expects: "cluster_id" });
-  return (await json<{ readonly cluster_id: string }>(answer)).cluster_id;
-}
-
-async function isAnotherAt(url: string, own: OwnServer | undefined): Promise<boolean> {
+async function isAnotherAt(url: string, own: HostFiles | undefined): Promise<boolean> {
   const answer = await probe(`${url}/livez`).catch(() => undefined);
-  if (answer === undefined || answer.status >= BAD_GATEWAY || answer.shows(own?.host.tls["host.pem"]))
+  if (answer === undefined || answer.status >= BAD_GATEWAY || answer.shows(own?.tls["host.pem"]))
     return false;
-  if (own === undefined || !url.startsWith("https:")) return true;
-  // The certificate may be a proxy's, or one that both servers have. The token is sent only if a client would accept it.
-  return (await clusterAt(url, own.admin).catch(() => undefined)) !== own.host.settings.cluster_id;
+  if (own === undefined) return true;
+  // The certificate may be a proxy's, or a public one that both servers have.
+  const [here, there] = await Promise.all([localUrl(own.settings), url].map(identityAt));
+  return here?.founding_id === undefined || here.founding_id !== there?.founding_id;
 }
 
 /**
@@ -44,7 +30,7 @@ async function isAnotherAt(url: string, own: OwnServer | undefined): Promise<boo
 export async function requireOldServerGone(
   urls: readonly string[],
   shared: string,
-  own?: OwnServer,
+  own?: HostFiles,
 ): Promise<void> {
   const at = (await Promise.all(urls.map((url) => isAnotherAt(url, own)))).indexOf(true);
   if (at >= 0)
@@ -54,7 +40,7 @@ export async function requireOldServerGone(
 }
 
 /** A bucket's name can be part of the host name or of the path, so the order of the words is ignored. */
-function bucketOf({ S3_URL = "" }: Texts): string | undefined {
+export function bucketOf({ S3_URL = "" }: Texts): string | undefined {
   const url = URL.parse(S3_URL);
   return url === null ? undefined : `${url.host}${url.pathname}`.split(/[./]/).filter(Boolean).sort().join();
 }

@@ -12,12 +12,14 @@ import { foreignEntry } from "../backup/ownership.ts";
 import { replaceFile } from "../backup/replace-file.ts";
 import { flawOfServerFile, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
 import { clientUrls } from "../host-settings/public-names.ts";
+import { PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { jsonText, readRecord } from "../hosts/record.ts";
 import { listeningAt } from "../server/host-process.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
-import type { Paths } from "../system/paths.ts";
+import { type Paths, SERVED_CERTIFICATE } from "../system/paths.ts";
+import { keyPairError } from "./certificates.ts";
 import { ownHost, ownView, peersIn } from "./cluster-link.ts";
-import { readHost, textsIn } from "./host-files.ts";
+import { readHost, readPublicPair, textsIn } from "./host-files.ts";
 
 /** Release 0.7.0 gave a restored export this name during the new server's first backup into the same folder. */
 const RESTORED_FILE = "restored.jsonl";
@@ -85,6 +87,15 @@ function authorityFor(paths: Paths, file: string, inUse: string | undefined): Se
   return saved !== undefined && saved["ca.pem"] === inUse ? saved : own;
 }
 
+/** After a failed renewal, only the running host's copy of the public certificate is usable. */
+function usablePublicPair(directory: string): ServerBackup["tls"] {
+  const pairs = [
+    readPublicPair(join(directory, "tls"), PUBLIC_CERTIFICATE),
+    readPublicPair(directory, SERVED_CERTIFICATE),
+  ];
+  return pairs.find((pair) => "public.pem" in pair && keyPairError(pair) === undefined) ?? {};
+}
+
 /** The job's last step, after `troika backup` has succeeded. */
 export async function completeBackup(paths: Paths): Promise<void> {
   const folder = readRecord(paths.hosts)?.backup?.folder;
@@ -108,7 +119,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
     public_port: listeningAt(settings.public).port,
     variables,
     authority: authorityFor(paths, path, tls["ca.pem"]),
-    tls: Object.fromEntries(Object.entries(tls).filter(([name]) => name.startsWith("public."))),
+    tls: await asOwnerOf(paths.host, () => usablePublicPair(paths.host)),
   };
   // Some file systems ignore the mode of a file. The export shows that before the authority's key is written.
   if (statSync(join(folder, EXPORT)).mode & 0o004 && statSync(folder).mode & 0o001)

@@ -3,7 +3,8 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { isIP } from "node:net";
-import { join, relative } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
+import { readText } from "../../process/files/read-json.ts";
 import type { Guarded } from "../../process/guarded.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
@@ -11,6 +12,7 @@ import { ownClientUrls } from "../host-settings/public-names.ts";
 import { HOST_CERTIFICATE, type HostSettings, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { restartedByClock } from "../system/clock-watch.ts";
 import { type KeptRunning, keepRunning } from "../system/kept-running.ts";
+import { SERVED_CERTIFICATE } from "../system/paths.ts";
 import { peersOf } from "../worker/scripts.ts";
 import { expiryOf } from "./expiry.ts";
 import { requireKeyPair } from "./key-pair.ts";
@@ -71,11 +73,35 @@ function publicTls({ settings, directory, worker }: HostOptions): TlsFiles | und
   return { key: relative(worker, key), certificate: relative(worker, certificate) };
 }
 
-function socketsOf(options: HostOptions): readonly WorkerdSocket[] {
+/**
+ * Copies the certificate for clients to {@link SERVED_CERTIFICATE}, where local commands look it up. workerd
+ * reads a public certificate from that copy, so it can restart even in the middle of a renewal.
+ */
+function copyServedCertificate(options: HostOptions): {
+  readonly tls?: TlsFiles;
+  readonly publicPem?: string;
+} {
+  const { directory, worker } = options;
+  const tls = publicTls(options);
+  if (tls === undefined) return {};
+  function copy(name: string, content: string): string {
+    const path = join(directory, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, content, { mode: 0o600 });
+    return relative(worker, path);
+  }
+  const pem = readText(join(worker, tls.certificate));
+  const certificate = copy(SERVED_CERTIFICATE.certificate, pem);
+  if (basename(tls.key) === HOST_CERTIFICATE.key) return { tls };
+  const key = copy(SERVED_CERTIFICATE.key, readText(join(worker, tls.key)));
+  return { tls: { key, certificate }, publicPem: pem };
+}
+
+function socketsOf(options: HostOptions, clientTls = publicTls(options)): readonly WorkerdSocket[] {
   const { public: url, peers, replica } = options.settings;
   const peerAddress = listeningAddress(peers[replica] ?? "");
   return [
-    { name: "public", address: listeningAddress(url), tls: publicTls(options) },
+    { name: "public", address: listeningAddress(url), tls: clientTls },
     { name: "peers", address: peerAddress, entrypoint: "PeerEntrance", tls: peerTls(options) },
   ];
 }
@@ -105,8 +131,9 @@ export function writeConfiguration(options: HostOptions): string {
   const [storage, joined] = [join(directory, "storage"), join(directory, "joined")];
   for (const folder of [storage, joined]) mkdirSync(folder, { recursive: true });
   const path = join(worker, `${replica}.capnp`);
+  const served = copyServedCertificate(options);
   const configuration = workerdConfiguration({
-    sockets: socketsOf(options),
+    sockets: socketsOf(options, served.tls),
     storage,
     joined,
     tokens: options.tokens,
@@ -118,7 +145,7 @@ export function writeConfiguration(options: HostOptions): string {
       REPLICAS: String(initialVoters(Object.keys(peers).length)),
       HOST_REPLICA: replica,
       HOST_URL: settings.public,
-      HOST_CLIENT_URLS: ownClientUrls(settings).join(","),
+      HOST_CLIENT_URLS: ownClientUrls(settings, served.publicPem).join(","),
       PEERS: peersOf(new Map(places)),
       PEER_KEYS: peersOf(new Map(Object.entries(keys))),
       CERTIFICATE_EXPIRES: certificateExpires(options),

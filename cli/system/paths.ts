@@ -28,8 +28,14 @@ export function pathsIn(root: string) {
 export type Paths = ReturnType<typeof pathsIn>;
 export const PATHS: Paths = pathsIn("/");
 
-/** Returns the paths of the installation in which this is the file of root's token, if there is one. */
-export function installationOf(token_file = ""): Paths | undefined {
+/**
+ * A starting host copies the certificate that it presents to clients to these paths in its directory. The files
+ * in `tls` may be renewed while it runs. The key is copied only for a publicly trusted certificate.
+ */
+export const SERVED_CERTIFICATE = { key: "run/served.key", certificate: "run/served.pem" } as const;
+
+/** Returns the paths of the installation in which this is the token file of root (or of the backup job), if there is one. */
+export function installationOf(token_file = "", holder: "admin" | "job" = "admin"): Paths | undefined {
   const paths = pathsIn(join(token_file, "../../../.."));
-  return token_file === join(paths.admin, "token") ? paths : undefined;
+  return token_file === join(paths[holder], "token") ? paths : undefined;
 }

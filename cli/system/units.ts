@@ -29,13 +29,19 @@ WantedBy=multi-user.target
 `;
 }
 
-/** The service of a host whose directory is /var/lib/troika. */
-export function hostUnit(name: string, service: Service): string {
+/**
+ * The service of a host whose directory is /var/lib/troika.
+ * @param linkTarget The real directory, if that path is a symbolic link, which `StateDirectory` rejects on Debian 12.
+ */
+export function hostUnit(name: string, service: Service, linkTarget?: string): string {
+  const state =
+    linkTarget === undefined
+      ? "StateDirectory=troika\nStateDirectoryMode=0700"
+      : `ReadWritePaths=${linkTarget}`;
   return unit(
     `Troika ${name}`,
     service,
-    `StateDirectory=troika
-StateDirectoryMode=0700
+    `${state}
 # Holds the Node version that Troika downloads if the system's is too old.
 CacheDirectory=troika
 Environment=HOME=/var/cache/troika

@@ -65,12 +65,33 @@ function forDistantServers(dispatcher: Dispatcher): Dispatcher {
   return replacement;
 }
 
+const connectors = new Map<string, () => Dispatcher>();
+
+/** Opens all connections to `origin` with `open`, which must authenticate the server. They bypass any proxy. */
+export function setConnector(origin: string, open: () => Promise<unknown>): void {
+  function connect(_: object, done: (error: unknown, socket?: unknown) => void): void {
+    open().then((socket) => done(null, socket), done);
+  }
+  function agentLike({ constructor: type }: Dispatcher): Dispatcher {
+    // If a package has loaded undici 8, Node 24 reaches that version's agent through an adapter.
+    const isAdapter = type.name === "Dispatcher1Wrapper";
+    const adapted = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
+    return Reflect.construct(type, [isAdapter ? agentLike(adapted) : { connect }]);
+  }
+  let agent: Dispatcher | undefined;
+  // Node creates its own dispatcher only for the first request.
+  connectors.set(origin, () => (agent ??= agentLike(direct() ?? usual())));
+}
+
 /** Options for `fetch` or `WebSocket`. Outside Node, there are none. */
 export function nodeOptions(url: string): object {
   if (!(undici > 0)) return {};
   const dispatch: Dispatcher["dispatch"] = (options, handler) => {
-    const dispatcher = (isLoopback(new URL(url).hostname) && direct()) || usual();
-    return forDistantServers(dispatcher).dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
+    const { hostname, origin } = new URL(url);
+    const dispatcher =
+      connectors.get(origin.replace(/^wss:/, "https:"))?.() ??
+      forDistantServers((isLoopback(hostname) && direct()) || usual());
+    return dispatcher.dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
   };
   // Mocks of undici need the body in another form, and say so with this field.
   return { dispatcher: { dispatch, isMockActive: Object(usual()).isMockActive } };

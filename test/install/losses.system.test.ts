@@ -192,16 +192,23 @@ test.each(["both have", "a proxy has"])(
   "a restored server tells itself from the old one if %s the operator's certificate",
   async (who) => {
     let answering = "old";
-    const url = await withPublicCertificate((_, response) => {
-      response
-        .writeHead(200, { "content-type": "application/json" })
-        .end(JSON.stringify({ cluster_id: answering }));
+    const health = (founding_id: string) => JSON.stringify({ raft: { role: "leader", founding_id } });
+    const url = await withPublicCertificate(({ headers }, response) => {
+      expect.soft(headers.authorization).toBeUndefined();
+      response.end(health(answering));
     });
-    if (who === "a proxy has") rmSync(join(machine.paths.host, "tls/public.key"));
+    const [key, cert] = ["key", "pem"].map((type) => read(machine.paths.host, `tls/public.${type}`));
+    if (who === "a proxy has")
+      for (const type of ["key", "pem"]) rmSync(join(machine.paths.host, `tls/public.${type}`));
     await markRestored([url]);
     const plan = () => planInstallation(machine.root, { backupTo: machine.disk });
+    // While this server is down, anything that responds must be another one.
     await expect(plan()).rejects.toThrow("still responds");
-    answering = cluster_id;
+    const own = createServer({ key, cert }, (_, response) => response.end(health("new")));
+    await once(own.listen(Number(new URL(read(machine.paths.admin, "url")).port), "127.0.0.1"), "listening");
+    onTestFinished(() => own.close().closeAllConnections());
+    await expect(plan()).rejects.toThrow("still responds");
+    answering = "new";
     expect((await plan()).backup?.folder).toBe(machine.disk);
   },
 );

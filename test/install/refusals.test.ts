@@ -12,6 +12,7 @@ import { lastingNode, requireInstallable } from "../../cli/install/machine.ts";
 import type { InstallOptions } from "../../cli/install/options.ts";
 import { listeningAt } from "../../cli/server/host-process.ts";
 import { readCredentials } from "../../cli/tokens/credentials.ts";
+import { INSTALLATION } from "../../process/installation.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
 import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
@@ -173,4 +174,24 @@ test("root installs no backup job into a folder that a service could change", as
   await expect(installBackup(machine, machine.disk, at("token"), 7)).rejects.toThrow(
     "a service could change",
   );
+});
+
+test("under SELinux, the programs are labeled before a service starts", async () => {
+  expect(await withoutChange({ dryRun: true })).not.toContain("SELinux");
+  mkdirSync(at("sys/fs/selinux"), { recursive: true });
+  writeFileSync(at("sys/fs/selinux/enforce"), "1");
+  machine.after = (command) => {
+    if (command.startsWith("systemctl")) throw new Error("interrupted");
+  };
+  const options = { publicName: ["localhost"], publicPort: await freePort(1_000) };
+  await expect(printedBy(() => installHost(machine, options))).rejects.toThrow("interrupted");
+  expect(machine.visible).toContain(`restorecon -R ${INSTALLATION}`);
+});
+
+test("the installer rejects a link at the host's directory that the service couldn't follow", async () => {
+  mkdirSync(dirname(machine.paths.host), { recursive: true });
+  symlinkSync(at("private/troika"), machine.paths.host);
+  expect(await withoutChange({})).toContain("Mount its disk");
+  mkdirSync(at("private/troika"), { recursive: true, mode: 0o700 });
+  expect(await withoutChange({})).toContain("bind mount");
 });

@@ -1,6 +1,7 @@
 /** The addresses for clients in the view of the cluster. */
 import { expect, test } from "vitest";
 import { ownClientUrls } from "../../cli/host-settings/public-names.ts";
+import { createIdentity } from "../../cli/system/x509.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import type { Role } from "../../src/config/tokens.ts";
@@ -57,4 +58,20 @@ test.each([
   const peers = { "coordinator-1": "https://10.0.0.1:9443" };
   const settings = { v: 1, replica: "coordinator-1", cluster_id: "c", peers, keys: {} } as const;
   expect(ownClientUrls({ ...settings, public: url, public_names })).toEqual(told);
+});
+
+test("a host with a public certificate reports only the names that it covers", async () => {
+  const public_names = ["a.example.com", "b.example.net", "c.example.net"];
+  const peers = { "coordinator-2": "https://10.0.0.2:9443" };
+  const settings = {
+    v: 1,
+    replica: "coordinator-2",
+    cluster_id: "troika",
+    public: "https://a.example.com",
+    public_names,
+    peers,
+    keys: {},
+  } as const;
+  const { certificate } = await createIdentity({ name: "public", hostnames: ["*.example.net"], days: 2 });
+  expect(ownClientUrls(settings, certificate)).toEqual(["https://b.example.net", "https://c.example.net"]);
 });

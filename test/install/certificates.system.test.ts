@@ -1,0 +1,195 @@
+/** Publicly trusted certificates and rehearsals, with real hosts and backups. No process trusts the "public" CA. */
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { join } from "node:path";
+import { getCACertificates, setDefaultCACertificates } from "node:tls";
+import { promisify } from "node:util";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { installHost } from "../../cli/install/host.ts";
+import { inviteHost } from "../../cli/install/invite.ts";
+import type { InstallOptions } from "../../cli/install/options.ts";
+import { probe } from "../../cli/install/probe.ts";
+import { createIdentity, type Identity } from "../../cli/system/x509.ts";
+import { credentialVariables } from "../../cli/tokens/credentials.ts";
+import { LAUNCHER } from "../../process/installation.ts";
+import { STEP_MS } from "../support/named-step.ts";
+import { freePort } from "../support/ports.ts";
+import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";
+
+/** No host listens at this public name, as if it pointed to a dead machine. */
+const ELSEWHERE = "127.0.0.9";
+const SLOW = { timeout: 3 * STEP_MS };
+const authorities = getCACertificates("default");
+const issuer = await createIdentity({ name: "Public CA", days: 90 });
+const publicPort = await freePort(1, 1_000, 1_001);
+const localUrl = `https://127.0.0.1:${publicPort}`;
+
+afterAll(() => setDefaultCACertificates(authorities));
+
+const read = (...path: readonly string[]) => readFileSync(join(...path), "utf8");
+const install = (machine: FolderMachine, options: InstallOptions = {}) =>
+  printedBy(() => installHost(machine, options));
+const issue = (name: string, now = Date.now()) =>
+  createIdentity({ name, hostnames: [name], days: 90, issuer, now });
+const backUp = (machine: FolderMachine) => machine.run("systemctl", "restart", "troika-backup.service");
+
+function newMachine(): FolderMachine {
+  const machine = folderMachine();
+  onTestFinished(() => machine.remove());
+  return machine;
+}
+
+async function newServer(name: string): Promise<FolderMachine> {
+  const server = newMachine();
+  await install(server, { publicName: [name], publicPort, backupTo: server.disk });
+  return server;
+}
+
+function place({ paths }: FolderMachine, { key, certificate }: Identity): void {
+  writeFileSync(join(paths.host, "tls/public.key"), key);
+  writeFileSync(join(paths.host, "tls/public.pem"), certificate);
+}
+
+async function sudo({ paths }: FolderMachine, ...args: readonly string[]): Promise<string> {
+  const env = credentialVariables(paths.admin);
+  return (await promisify(execFile)(process.execPath, [...LAUNCHER, ...args], { env })).stdout;
+}
+
+test(
+  "a host's commands and backup reach that host, although its certificate's name points to another",
+  SLOW,
+  async () => {
+    const [first, second] = [await newServer("127.0.0.1"), newMachine()];
+    const out = join(second.root, "invitation");
+    const invited = { name: "coordinator-2", address: `https://127.0.0.2:${publicPort + 1_000}` };
+    await printedBy(() => inviteHost(first, { invited, out }));
+    await install(second, { directory: out, backupTo: second.disk });
+    const tokens = read(second.paths.variables);
+    place(second, await issue("127.0.0.1"));
+    // Release 0.9.0 left such a host with the public name in its credentials.
+    for (const folder of [second.paths.admin, second.paths.job]) writeFileSync(join(folder, "url"), localUrl);
+    const output = await install(second);
+    expect(await sudo(second, "token", "--list")).toContain("admin-coordinator-2");
+    await backUp(second);
+    expect(read(second.paths.variables)).toBe(tokens);
+    expect(output).toContain(`doesn't cover https://127.0.0.2:${publicPort}`);
+  },
+);
+
+test("a failed renewal leaves the server, its commands and its backup working", SLOW, async () => {
+  const server = await newServer(ELSEWHERE);
+  const [current, next] = [await issue(ELSEWHERE), await issue(ELSEWHERE)];
+  // Some editors add a byte order mark and CRLF.
+  place(server, { ...current, key: `\uFEFF${current.key.replaceAll("\n", "\r\n")}` });
+  await install(server);
+  const mistakes: readonly (readonly [Identity, string])[] = [
+    [{ ...next, key: current.key }, "public.key doesn't match"],
+    [
+      { ...next, certificate: next.certificate + issuer.certificate.slice(0, 200) },
+      "public.pem is truncated",
+    ],
+    [{ ...next, certificate: "" }, "public.pem is truncated"],
+    [await issue(ELSEWHERE, Date.UTC(2020, 0)), "expired on 2020"],
+    [await issue("www.example.com"), "covers none"],
+    [{ ...next, key: "" }, "public.key isn't"],
+  ];
+  for (const [files, reason] of mistakes) {
+    place(server, files);
+    await expect(install(server)).rejects.toThrow(reason);
+  }
+  rmSync(join(server.paths.host, "tls/public.key"));
+  await expect(install(server)).rejects.toThrow("public.key is missing");
+  expect((await probe(localUrl)).shows(current.certificate)).toBe(true);
+  await backUp(server);
+  expect(JSON.parse(read(server.disk, "server.json")).tls["public.pem"]).toBe(current.certificate);
+
+  place(server, next);
+  await expect(install(server, { publicPort: publicPort + 1_000 })).rejects.toThrow("in use");
+  // A reboot can come before the installer.
+  await server.run("systemctl", "restart", "troika.service");
+  await expect
+    .poll(async () => (await probe(localUrl)).shows(next.certificate), { timeout: STEP_MS })
+    .toBe(true);
+  await sudo(server, "tasks");
+});
+
+test("root's token isn't sent to another program at the host's address", SLOW, async () => {
+  const server = newMachine();
+  await install(server, { publicName: [ELSEWHERE], publicPort });
+  await server.stop("troika.service");
+  const { key, certificate } = await issue("127.0.0.1");
+  const requests: unknown[] = [];
+  // The host's real certificate is public, so another server can include it in its chain.
+  const cert = certificate + read(server.paths.host, "tls/host.pem");
+  const other = createServer({ key, cert }, ({ url }, response) => response.end(`${requests.push(url)}`));
+  await once(other.listen(publicPort, "127.0.0.1"), "listening");
+  onTestFinished(() => other.close().closeAllConnections());
+  await expect(sudo(server, "cluster")).rejects.toThrow("isn't this host's");
+  expect(requests).toEqual([]);
+});
+
+test(
+  "a server with a public certificate is restored before its name points to the new machine",
+  SLOW,
+  async () => {
+    const [old, restored, identity] = [await newServer(ELSEWHERE), newMachine(), await issue(ELSEWHERE)];
+    place(old, identity);
+    await backUp(old);
+    await old.stop("troika.service");
+    cpSync(old.disk, restored.disk, { recursive: true });
+    const options = { restore: restored.disk, backupTo: restored.disk };
+    await install(restored, options);
+    await install(restored, options);
+    expect((await probe(localUrl)).shows(identity.certificate)).toBe(true);
+    await sudo(restored, "cluster", "--check");
+    await expect(install(restored, { restore: restored.disk, rehearsal: true })).rejects.toThrow(
+      "isn't a rehearsal",
+    );
+  },
+);
+
+test(
+  "a rehearsal passes the check while production runs, and can't use its bucket or backups",
+  SLOW,
+  async () => {
+    const [production, spare] = [await newServer("127.0.0.1"), newMachine()];
+    const { disk } = spare;
+    cpSync(production.disk, disk, { recursive: true });
+    const bucket = {
+      S3_URL: `http://${ELSEWHERE}:${publicPort}/proofs`,
+      S3_ACCESS_KEY_ID: "id",
+      S3_SECRET_ACCESS_KEY: "key",
+    };
+    const { sha256: _, ...saved } = JSON.parse(read(disk, "server.json"));
+    writeFileSync(
+      join(disk, "server.json"),
+      JSON.stringify({ ...saved, variables: { ...saved.variables, ...bucket } }),
+    );
+    const variables = join(spare.root, "bucket.json");
+    writeFileSync(variables, JSON.stringify(bucket));
+    const before = contentsOf(disk);
+    const rehearsal = { restore: disk, rehearsal: true, publicPort: publicPort + 1 };
+    const output = await install(spare, rehearsal);
+    await sudo(spare, "cluster", "--check");
+    expect(output).toContain(`https://localhost:${publicPort + 1}/dashboard`);
+    expect(output).not.toMatch(/TROIKA_URL|--backup-to/);
+
+    // A spare machine may be unable to reach production, so these checks must not depend on that.
+    await production.stop("troika.service");
+    for (const [machine, options] of [
+      [newMachine(), rehearsal],
+      [spare, {}],
+    ] as const) {
+      await expect(install(machine, { ...options, backupTo: disk })).rejects.toThrow("can't use --backup-to");
+      await expect(install(machine, { ...options, variables })).rejects.toThrow("production's bucket");
+      await expect(install(machine, { ...rehearsal, reuseBucket: true })).rejects.toThrow(
+        "can't use --reuse-bucket",
+      );
+    }
+    await expect(install(spare, { restore: disk })).rejects.toThrow("is a rehearsal");
+    await expect(sudo(spare, "backup", disk)).rejects.toThrow("is a rehearsal");
+    expect(contentsOf(disk)).toEqual(before);
+  },
+);
