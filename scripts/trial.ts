@@ -51,7 +51,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   install: {
     about: `installs, reboots, restores, upgrades and rolls back servers and pools under systemd, in containers: [--only STORY] [--cache FOLDER].
       "--machines 3" only starts fresh machines, for work by hand. It needs git history, and root on Debian 12 with systemd, iproute2 and procps.
-      The stories hosts and equal grow, repair and restore three hosts under load, and need the path of SeaweedFS in WEED`,
+      The stories hosts, equal, names and production grow, repair and restore three hosts under load, and need the path of SeaweedFS in WEED`,
     run: ["test/install/machines/trial.ts"],
   },
   power: {

@@ -62,7 +62,7 @@ export function backupPlace(root: string, given: string): BackupPlace {
     throw new Problem(`${folder} is not a directory.`);
   const mount = requireMounted(root, folder);
   if (`${folder}/`.startsWith(`${realPath(pathsIn(root).host)}/`))
-    throw new Problem(`${folder} is in the host's own directory: choose another disk.`);
+    throw new Problem(`${folder} is inside the host's data directory. Choose a directory on another disk.`);
   for (const name of ["", "files", GENERATIONS]) requireProtected(join(folder, name));
   return { folder, mount };
 }

@@ -27,7 +27,7 @@ export async function installBackup(
   requireProtected(paths.job);
   if (readRecord(paths.hosts)?.backup !== undefined)
     throw new Problem(
-      "This machine has the backup job of its server, which also saves the server's settings. To move that job, run `sudo troika hosts install --backup-to FOLDER`.",
+      "This host already has a backup job, which also saves its settings. To change the job's directory, run `sudo troika hosts install --backup-to FOLDER`.",
     );
   const place = backupPlace(machine.root, given);
   const { folder } = place;
@@ -36,7 +36,9 @@ export async function installBackup(
   requireNoOtherJob(machine.root, credentials.url.split(","));
   const { token, role = "backup" } = await acceptedSession(credentials);
   if (role !== "backup" && role !== "operator")
-    throw new Problem(`The token ${token} has the role ${role}, but the job needs the role backup.`);
+    throw new Problem(
+      `The token ${token} has the role ${role}, but the job needs the role backup. Create such a token with \`troika token NAME backup --out DIR\`.`,
+    );
 
   async function writeSettings(): Promise<void> {
     if (keep_days !== undefined) await setKeepDays(folder, keep_days);

@@ -35,7 +35,7 @@ export async function planBucket(
     .list("files/")
     .catch(({ message, cause }: Error) => {
       throw new Problem(
-        `The bucket in ${file} cannot be used: ${cause instanceof Error ? cause.message : message}.`,
+        `The bucket in ${file} cannot be used: ${cause instanceof Error ? cause.message : message}. Check S3_URL and the access keys. Nothing was changed.`,
       );
     });
   return added;

@@ -122,7 +122,7 @@ export class ClusterLink extends HostLink {
           (one: Error, nth) => `${asked[nth]?.name} at ${asked[nth]?.address}: ${reasonOf(one)}`,
         );
         throw new Problem(
-          `No ${must_lead ? "leader" : "host"} of the cluster is responding (${reasons.join("; ")}). Open the port between the hosts, and rerun the command. If most hosts are lost, restore the cluster: see docs/hosts.md#restore.`,
+          `No ${must_lead ? "leader" : "host"} of the cluster is responding (${reasons.join("; ")}). Check that the hosts are running and that no firewall blocks these ports, and rerun the command. If most hosts are permanently lost, restore the cluster: see docs/hosts.md#restore.`,
         );
       }
     }

@@ -35,7 +35,7 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
   if (version === undefined) throw new Error(`${url} returned ${body}`);
   if (version !== VERSION)
     throw new Problem(
-      `The host runs version ${version}, not ${VERSION}. Look for another ExecStart in \`systemctl cat troika\`.`,
+      `The host runs version ${version}, not ${VERSION}. Check \`systemctl cat troika\` for a drop-in that overrides ExecStart.`,
     );
   await asOwnerOf(directory, () =>
     askOwn({ directory, settings }, "/observe", { what: "leadership" }, ANSWER_MS),

@@ -34,11 +34,11 @@ export async function inspect(paths: Paths): Promise<Found> {
   const isByHand = record === undefined;
   if (record?.host !== undefined || (isByHand && existsSync(join(paths.authority, "cluster.key"))))
     throw new Problem(
-      `${paths.hosts} belongs to a cluster, but ${paths.host} contains no host. Mount its disk. To install another host here, or to restore, move ${paths.hosts} away.`,
+      `${paths.hosts} belongs to a cluster, but ${paths.host} contains no host. Mount its disk. If that data is lost, move ${paths.hosts} out of the way, and then restore or replace the host.`,
     );
   if (entries.includes("storage") || (isByHand && entries.includes("variables.json")))
     throw new Problem(
-      `${paths.host} contains data or tokens, but no host.json. Put that file back, or move the directory away.`,
+      `${paths.host} contains data or tokens, but no host.json. Put that file back. To install a new host instead, move the directory out of the way.`,
     );
   return { type: "empty", paths, record };
 }
@@ -53,7 +53,7 @@ export const isSameHost = (one: HostFiles, other: HostFiles): boolean =>
 
 export function anotherHost({ paths, record, host }: Installed, folder: string): Problem {
   return new Problem(
-    `This machine is ${identity(host)}, and ${folder} belongs to another host or cluster. To replace it, stop troika.service, and move ${paths.host}${record?.host ? ` and ${paths.hosts}` : ""} away.`,
+    `This machine is ${identity(host)}, and ${folder} belongs to another host or cluster. If you no longer need this machine's host, stop troika.service, and move ${paths.host}${record?.host ? ` and ${paths.hosts}` : ""} out of the way.`,
   );
 }
 
@@ -72,6 +72,6 @@ export async function replicaWithAuthority({ paths, record, host }: Installed): 
   const missing = needed.filter((name) => !existsSync(join(paths.authority, name)));
   if (missing.length === 0) return replica;
   throw new Problem(
-    `${paths.authority} is missing ${missing.join(", ")}. Restore your copy; the backup's server.json contains ca.pem and ca.key. To replace keys that are permanently lost, run \`troika hosts init ${paths.hosts}\` first.`,
+    `${paths.authority} is missing ${missing.join(", ")}. Copy what is missing from another host, or take ca.pem and ca.key from a backup's server.json. To replace keys that are permanently lost, run \`troika hosts init ${paths.hosts}\` first.`,
   );
 }

@@ -10,6 +10,7 @@ import { jsonText, oldCluster, pendingJoin } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { warn } from "../terminal/output.ts";
 import { createFolder } from "../tokens/token-out.ts";
+import { describeError } from "../../process/system-error.ts";
 
 const FILE = "invitation.json";
 const name = z.string().regex(NODE_ID);
@@ -53,7 +54,7 @@ export function readInvitation(folder: string): Promise<Invitation | undefined> 
     const { data } = invitation.safeParse(parsed(readText(path)));
     if (data?.peers[data.replica] !== undefined) return data;
     throw new Problem(
-      `${path} is truncated, damaged or from a newer release: copy it again, or write a new invitation.`,
+      `${path} is truncated, damaged or from a newer release. Copy it again, or create a new invitation.`,
     );
   });
 }
@@ -66,7 +67,8 @@ export function removeInvitation(folder: string): Promise<void> {
       rmdirSync(folder);
     } catch (error) {
       // The folder may have other files, or be the working directory.
-      if (existsSync(join(folder, FILE))) warn(`delete ${folder} yourself: ${(error as Error).message}`);
+      if (existsSync(join(folder, FILE)))
+        warn(`${describeError(error)}. Delete ${folder} yourself, because it contains the cluster's keys`);
     }
   });
 }

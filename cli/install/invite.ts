@@ -53,8 +53,9 @@ async function addressTowards(other: string, own: string): Promise<string> {
     socket.close();
     return url.origin;
   } catch (error) {
+    const isUnresolved = (error as NodeJS.ErrnoException).syscall === "getaddrinfo";
     throw new Problem(
-      `This machine has no route to ${other} (${(error as Error).message}). Fix that, or specify this server's own address with --address.`,
+      `This machine ${isUnresolved ? "can't resolve" : "has no route to"} ${new URL(other).hostname}. Check the new host's address, or specify this server's own address with --address.`,
     );
   }
 }
@@ -112,7 +113,7 @@ async function sharedTokens(
 export async function inviteHost(machine: Machine, { invited, out, address }: InviteOptions): Promise<void> {
   if (serviceEntryTo(dirname(out)) !== undefined)
     throw new Problem(
-      `A service could read the cluster's keys in ${resolve(out)}. Choose another place with --out, such as your home directory.`,
+      `A service could read the cluster's keys in ${resolve(out)}. Choose another directory with --out, such as your home directory.`,
     );
   const paths = pathsIn(machine.root);
   const [host, replica] = await requireInviter(paths);
@@ -121,12 +122,14 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
   if (invited.name === replica)
     throw new UsageProblem(`This machine is ${replica}. Choose another name, or invite from another host.`);
   if (host.settings.keys[invited.name] === undefined)
-    throw new UsageProblem(`The hosts have no key for ${invited.name}: choose a name up to coordinator-9.`);
+    throw new UsageProblem(
+      `A host can't be named ${invited.name}. Choose a name from coordinator-1 to coordinator-9.`,
+    );
   const { members, peers: known, founding_id } = await clusterOf(host);
   const is_single = members.length === 1;
   if (address !== undefined && !is_single)
     throw new UsageProblem(
-      "--address is only for a single server: see docs/reference/hosts.md#change-addresses.",
+      "--address is only for a single server. To change the address of a host in a cluster, see docs/reference/hosts.md#change-addresses.",
     );
   if (!host.variables.S3_URL && is_single && (await hasFilesOnDisk(paths.host)))
     throw new Problem(`This server has files on its disk, and several hosts need a bucket. ${BUCKET_STEP}.`);
@@ -138,7 +141,9 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
   const public_port = listeningAt(settings.public).port;
   requireAddresses(Object.values(peers), public_port);
   if (!own.startsWith("https:") || isLocal(own) !== isLocal(invited.address))
-    throw new UsageProblem(`The hosts cannot reach each other at ${own} and ${invited.address} with TLS.`);
+    throw new UsageProblem(
+      `The hosts cannot reach each other at ${own} and ${invited.address} with TLS. Both addresses must start with https://, and a loopback address works only if both hosts are on one machine.`,
+    );
   if (own !== current) {
     print(`Restarting this server so that other hosts can reach it at ${own}.`);
     await installHost(machine, { peerAddress: own });
@@ -180,5 +185,7 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
   if (!variables.S3_URL)
     warn(`without a bucket, a cluster of several hosts can't accept files. To add one first: ${BUCKET_STEP}`);
   if (publicCertificate(host) !== undefined)
-    warn("the invitation does not include this host's public.pem: see docs/hosts.md#certificates");
+    warn(
+      "the invitation doesn't include this host's publicly trusted certificate. Install one on the new host before you point a name to it: see docs/security.md#use-a-publicly-trusted-certificate",
+    );
 }

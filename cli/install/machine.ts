@@ -92,7 +92,7 @@ export function requireInstallable({ uid, hasSystemd, execPath, installation }: 
     throw new Problem(
       "This machine does not run systemd. Let your own service manager start `troika serve` or the pool: see docs/reference/hosts.md and docs/containers.md.",
     );
-  if (uid !== 0) throw new Problem("Only root can install a service: rerun the command with sudo.");
+  if (uid !== 0) throw new Problem("Only root can install a service. Rerun the command with sudo.");
   const [closedNode, closedPackage] = [execPath, installation].map((path) => closedOnWayTo(path));
   const isArchive = execPath === join(installation, "bin/node");
   if (isArchive && closedNode !== undefined)
@@ -105,7 +105,7 @@ export function requireInstallable({ uid, hasSystemd, execPath, installation }: 
     );
   if (closedPackage !== undefined)
     throw new Problem(
-      `A service cannot run Troika from ${installation}, because it has no access to ${closedPackage}. Install the package with \`sudo npm install -g\`, with a Node for all users and the umask 022.`,
+      `A service cannot run Troika from ${installation}, because it has no access to ${closedPackage}. Use the release archive, or install the package with \`sudo npm install -g\`, using a system-wide Node and a umask of 022.`,
     );
   for (const path of [execPath, join(installation, "cli")]) requireProtected(path);
   if (isArchive) return execPath;
@@ -188,7 +188,8 @@ export function withCleanup({ root, run }: Machine, steps: readonly Step[]): rea
 export async function perform(machine: Machine, steps: readonly Step[]): Promise<void> {
   const folder = join(machine.root, "run");
   mkdirSync(folder, { recursive: true });
-  const busy = "Another installation is running on this machine.";
+  const busy =
+    "Another installation is running on this machine. Wait for it to finish, and rerun the command.";
   await withFolderLock({ folder, name: "install", busy }, async () => {
     for (const [description, action] of withCleanup(machine, steps)) {
       print(`- ${description}`);

@@ -31,7 +31,7 @@ export function requireMounted(root: string, folder: string): string {
   const expected = [mountPointIn(join(root, "etc/fstab"), folder), ...usual];
   if (expected.some((place) => place.length > mount.length))
     throw new Problem(
-      `The disk of ${folder} is not mounted. Mount it, list it in /etc/fstab, and rerun the command.`,
+      `The disk for ${folder} is not mounted. Mount it, list it in /etc/fstab, and rerun the command.`,
     );
   return mount;
 }

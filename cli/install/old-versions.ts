@@ -4,6 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
+import { describeError } from "../../process/system-error.ts";
 
 /** Only a release archive creates such a name. The Node that other installers copy is in `lib/troika`, which doesn't match. */
 const VERSION_DIRECTORY = /^troika-\d+\.\d+\.\d+(-[\w.]+)?-(x64|arm64)-[\da-f]{8}$/;
@@ -85,7 +86,7 @@ function orWarn<Value>(action: () => Value): Value | undefined {
   try {
     return action();
   } catch (error) {
-    warn(`an old version was not deleted: ${(error as Error).message}`);
+    warn(`an old version was not deleted: ${describeError(error)}`);
     return undefined;
   }
 }

@@ -31,7 +31,8 @@ async function requireListenable(
       throw new Problem(
         `This invitation is for ${host}, which is not an address of this machine. Invite the machine with its own address, or with its DNS name if it is behind NAT.`,
       );
-    if (state !== "free" && !is_installed) throw new Problem(`Port ${port} is in use by another program.`);
+    if (state !== "free" && !is_installed)
+      throw new Problem(`Port ${port} is in use by another program. Stop it, and rerun the command.`);
   }
 }
 

@@ -39,7 +39,7 @@ async function readRestore(given: string, begun?: string): Promise<Restore> {
 function requireOwnBackup(found: Installed, { record }: Restore): void {
   if (found.type !== "installed" && found.restore.export_id === record.export_id) return;
   throw new Problem(
-    `This machine already has a server, and a restore never replaces existing data. To restore ${record.folder} here, stop troika.service, and move ${found.paths.host} and ${found.paths.hosts} away. To upgrade the server, leave out --restore.`,
+    `This machine already has a server, and a restore never replaces existing data. To restore ${record.folder} here, stop troika.service, and move ${found.paths.host} and ${found.paths.hosts} out of the way. To upgrade the server, leave out --restore.`,
   );
 }
 
@@ -48,7 +48,7 @@ async function requireImportable(paths: Paths, { server }: Restore, usesOldBucke
   const isAnotherAuthority = key !== undefined && saved !== undefined && key !== saved;
   if (isAnotherAuthority)
     throw new Problem(
-      `${paths.authority} contains a different CA than the backup: move ${paths.hosts} away.`,
+      `${paths.authority} contains a different CA from the backup's. Move ${paths.hosts} out of the way, and rerun the command.`,
     );
   if (server.variables.S3_URL && usesOldBucket) await requireOldServerGone(server.urls, "bucket");
 }

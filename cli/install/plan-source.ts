@@ -37,7 +37,8 @@ export type Source =
 const PEER_PORT_OFFSET = 1_000;
 
 export async function givenVariables({ variables: file }: InstallOptions): Promise<Texts> {
-  if (file !== undefined && !existsSync(file)) throw new Problem(`There is no file ${file}.`);
+  if (file !== undefined && !existsSync(file))
+    throw new Problem(`${file} doesn't exist. --variables takes the path of a JSON file with settings.`);
   return file === undefined ? {} : asOwnerOf(file, () => readVariables(file));
 }
 
@@ -68,7 +69,7 @@ async function planNewCluster(options: InstallOptions, old: ServerBackup | undef
 function requireVariables(directory: string, { variables }: HostFiles): void {
   const file = join(directory, "variables.json");
   if (!existsSync(file))
-    throw new Problem(`${file} is missing: copy the cluster's current variables.json there.`);
+    throw new Problem(`${file} is missing. Copy the cluster's current variables.json there.`);
   configurationIn(file, variables);
 }
 
@@ -89,7 +90,7 @@ async function planFirstSource(
   const { directory, publicName, publicPort, variables, restore } = options;
   if (record?.join !== undefined)
     throw new Problem(
-      `This machine has begun to join a cluster: rerun the command with its invitation. To install another host here, move ${paths.hosts} away.`,
+      `This machine has begun to join a cluster. To finish, rerun the command with its invitation. To install a different host instead, move ${paths.hosts} out of the way.`,
     );
   if (directory === undefined) return planNewCluster(options, old);
   const host = await readHost(resolve(directory));
@@ -128,7 +129,9 @@ export async function planSource(
   }
   if (directory !== undefined && !existsSync(join(directory, "host.json")))
     throw new Problem(
-      `${directory} is neither an invitation nor the directory of a host. A successful installation deletes its invitation, so omit the directory when you rerun the installer.`,
+      existsSync(directory)
+        ? `${directory} is neither an invitation nor a host's directory. Pass the directory that contains invitation.json or host.json. To restore a backup, use --restore.`
+        : `${directory} doesn't exist. A successful installation deletes its invitation, so omit the directory when you rerun the installer.`,
     );
   // With production's names, a rehearsal would direct its own clients and pools to production.
   const defaults = restore?.rehearsal && { publicName: ["localhost"] };

@@ -48,7 +48,7 @@ function requireConsistent(options: InstallOptions): void {
   if (options.acceptLoss && options.restore === undefined)
     throw new UsageProblem("--accept-loss requires --restore.");
   if ([options.backupTo, options.restore, options.directory].includes(""))
-    throw new UsageProblem("A directory name is empty.");
+    throw new UsageProblem("A directory name is empty. Check for an unset shell variable.");
 }
 
 /** A restore never coincides with a join, because `planSource` rejects either while the other is under way. */

@@ -11,7 +11,7 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { asOwnerOf, requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { poolUnit } from "../system/units.ts";
-import { print, warn } from "../terminal/output.ts";
+import { print, shellWord, warn } from "../terminal/output.ts";
 import {
   type Credentials,
   credentialFiles,
@@ -60,7 +60,7 @@ async function requireProver(credentials: Credentials): Promise<string> {
   if (session.role === undefined) return "pool";
   if (session.role === "prover" || session.role === "operator") return session.token;
   throw new Problem(
-    `The token ${session.token} has the role ${session.role}, but a pool needs the role prover.`,
+    `The token ${session.token} has the role ${session.role}, but a pool needs the role prover. Create such a token with \`troika token NAME prover --out DIR\`.`,
   );
 }
 
@@ -71,7 +71,7 @@ async function requireAccess({ run }: Machine, variables: NodeJS.Dict<string>): 
     await run("runuser", "-u", USER, "--", "test", access, path).catch(() => {
       const remedy =
         access === "-w"
-          ? `Create it with \`sudo install -d -m 700 -o ${USER}\``
+          ? `Create it with \`sudo install -d -m 700 -o ${USER} ${shellWord(path)}\``
           : "Move it to a directory such as /opt/provers, and let that user read it";
       throw new Problem(`The user ${USER} has no access to ${path} (${name}). ${remedy}.`);
     });

@@ -37,7 +37,7 @@ export async function requireQuorumWithout(host: HostFiles): Promise<void> {
     if (missing.length === 0) return;
     if (performance.now() > until)
       throw new Problem(
-        `${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} not healthy, so the cluster would stop while this host restarts. Repair that first, or add --force.`,
+        `${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} not healthy, so the cluster would stop while this host restarts. Run \`sudo troika cluster\` to see what needs repair, or add --force to accept the outage.`,
       );
   }
 }

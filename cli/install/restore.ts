@@ -35,7 +35,7 @@ export async function requireOldServerGone(
   const at = (await Promise.all(urls.map((url) => isAnotherAt(url, own)))).indexOf(true);
   if (at >= 0)
     throw new Problem(
-      `The old server still responds at ${urls[at]}, so this one cannot take over its ${shared}. If that cluster has lost only one of three hosts, do not restore it, but replace that host: see docs/hosts.md#replace-a-host. Otherwise, shut down its hosts permanently, or use another ${shared}.`,
+      `The old server still responds at ${urls[at]}, so this one cannot take over its ${shared}. To test a backup, use --restore with --rehearsal instead. If only one of three hosts is lost, replace that host: see docs/hosts.md#replace-a-host. To replace the whole cluster, first shut down its hosts permanently.`,
     );
 }
 
@@ -48,7 +48,7 @@ export function bucketOf({ S3_URL = "" }: Texts): string | undefined {
 /** Returns the old server's settings, overridden by `--variables`. Its bucket is dropped unless it is reused, and so are the tokens of individual hosts. */
 export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean): Texts {
   if (reuseBucket && !old.S3_URL)
-    throw new Problem("The old server had no bucket: leave out --reuse-bucket.");
+    throw new Problem("The old server had no bucket, so leave out --reuse-bucket.");
   if (!reuseBucket && old.S3_URL && bucketOf(given) === bucketOf(old))
     throw new Problem(
       "--variables specifies the bucket of the old server. Use another bucket, or add --reuse-bucket if that server is permanently gone.",

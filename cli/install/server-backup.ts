@@ -43,14 +43,16 @@ export async function exportIn(folder: string): Promise<Head | undefined> {
   if (file === undefined) return undefined;
   return headOf(file).catch(() => {
     // The parser's message could quote a secret.
-    throw new Problem(`${file} cannot be read as an export.`);
+    throw new Problem(
+      `${file} is damaged, or isn't a Troika export. To find an intact backup, run \`troika backup --verify\` on its directory.`,
+    );
   });
 }
 
 function requireIntact(folder: string): void {
   if (flawOfServerFile(folder) !== undefined)
     throw new Problem(
-      `${join(folder, SERVER_FILE)} is damaged: replace it with the copy from another generation. If you have changed it on purpose, remove its field "sha256".`,
+      `${join(folder, SERVER_FILE)} is damaged. Replace it with the copy from another generation. If you have changed it on purpose, remove its field "sha256".`,
     );
 }
 
@@ -59,7 +61,7 @@ export function readServerBackup(folder: string): ServerBackup {
   if (!existsSync(join(folder, EXPORT))) {
     const remedy = existsSync(join(folder, RESTORED_FILE))
       ? `Rename ${RESTORED_FILE} to ${EXPORT}.`
-      : "Is its disk mounted?";
+      : "Check the path, and that its disk is mounted.";
     throw new Problem(`${folder} has no ${EXPORT}. ${remedy}`);
   }
   if (!existsSync(path))
@@ -124,7 +126,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
   // Some file systems ignore the mode of a file. The export shows that before the authority's key is written.
   if (statSync(join(folder, EXPORT)).mode & 0o004 && statSync(folder).mode & 0o001)
     throw new Problem(
-      `Every user can read the secrets in ${folder}: mount its disk so that only root has access.`,
+      `Every user can read the secrets in ${folder}. Mount its disk so that only root has access.`,
     );
   await replaceFile(folder, SERVER_FILE, jsonText(withHash(backup)), encodeURIComponent(settings.replica));
   // Success is reported only once the file is on disk.

@@ -3,6 +3,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { type Credentials, trustAuthority } from "../tokens/credentials.ts";
+import { sentence } from "../../process/sentence.ts";
+import { printable } from "../../src/telemetry/printable.ts";
 
 /** A host accepts a new token after this time. */
 export const NEW_TOKEN_MS = 2_000;
@@ -16,8 +18,8 @@ export function acceptedSession(credentials: Credentials): ReturnType<Client["se
     .catch(() => sleep(NEW_TOKEN_MS).then(() => client.session()))
     .catch((error: unknown) => {
       if (!(error instanceof ClientError)) throw error;
-      throw new Problem(
-        `Nothing was installed, because the cluster at ${url} has not accepted the token: ${error.message}.`,
-      );
+      const advice =
+        error.code === "unauthorized" ? " Create a new token directory with `troika token --out`." : "";
+      throw new Problem(`${sentence(printable(error.message))}${advice} Nothing was installed.`);
     });
 }

@@ -16,7 +16,7 @@ const POLL_MS = 500;
 export function unitWord(text: string): string {
   if (/[\p{Cc}$\\"]/u.test(text))
     throw new Problem(
-      `A systemd unit cannot contain ${JSON.stringify(text)}: avoid $, quotes, backslashes and control characters.`,
+      `A systemd unit cannot contain ${JSON.stringify(text)}. Use a path without $, quotes, backslashes or control characters.`,
     );
   return /^[\w./:=-]+$/.test(text) ? text : `"${text.replaceAll("%", "%%")}"`;
 }

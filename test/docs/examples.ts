@@ -108,6 +108,7 @@ export const NOT_RUN: readonly Exception[] = [
   ["native-witness", "troika pool", "an outside toolchain"],
   ["noir", "troika submit ledger", "an outside toolchain"],
   ["reference/cloudflare", 'import "troika/worker/noir"', "a Cloudflare account"],
+  ["security", "#!/bin/sh", "root on a host"],
   ["one-server", "export TROIKA_URL=", "root on a host"],
   ["sp1", "pub fn main", "an outside toolchain"],
   ["sp1", "(cd examples/sp1/guest", "an outside toolchain"],

@@ -77,7 +77,7 @@ test("a backup needs its disk, and a folder that is safe to use", async () => {
     expect(await withoutChange({ backupTo: at(folder) })).toContain("is not mounted");
   expect(await withoutChange({ backupTo: at("a\nb") })).toContain("control characters");
   expect(await withoutChange({ backupTo: at("var/lib/troika/backup") })).toContain(
-    "the host's own directory",
+    "the host's data directory",
   );
   mkdirSync(join(machine.disk, "files"));
   writeFileSync(join(machine.disk, "files/theirs"), "");
@@ -87,7 +87,7 @@ test("a backup needs its disk, and a folder that is safe to use", async () => {
 });
 
 test("a restore needs a backup with the server's settings", async () => {
-  expect(await withoutChange({ restore: machine.disk })).toContain("Is its disk mounted?");
+  expect(await withoutChange({ restore: machine.disk })).toContain("its disk is mounted");
   writeFileSync(join(machine.disk, "backup.jsonl"), "");
   expect(await withoutChange({ restore: machine.disk })).toContain("troika import");
 });

@@ -263,7 +263,7 @@ test("a server is installed, upgraded, restored and extended", { timeout: 12 * S
       const installing = (machine: FolderMachine, role: string) =>
         printedBy(() => installBackup(machine, machine.disk, out(role), 3));
       await expect(installing(prover, "viewer")).rejects.toThrow("needs the role backup");
-      await expect(installing(successor, "backup")).rejects.toThrow("has the backup job of its server");
+      await expect(installing(successor, "backup")).rejects.toThrow("already has a backup job");
       expect(contentsOf(prover.paths.units)).not.toHaveProperty(["troika-backup.service"]);
       await installing(prover, "backup");
       expect((await troika("backup", "--verify", prover.disk)).output).toMatch(/is intact: .* 1 of 1 files/);

@@ -32,6 +32,7 @@ source one-server.sh
 source three-hosts.sh
 source three-hosts-checks.sh
 source names.sh
+source production.sh
 
 if ! id person &>/dev/null; then
   useradd --create-home person

@@ -5,7 +5,7 @@ import { appendFileSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const ACCEPTED = "/disk/accepted";
-const PAUSE_MS = 1_000;
+const PAUSE_MS = Number(process.env.TRAFFIC_PAUSE_MS ?? 1_000);
 const PATIENCE_MS = 180_000;
 
 const installed = "/opt/packages/current/lib/node_modules/troika/dist/package/src/client/index.js";

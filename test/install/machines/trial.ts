@@ -8,6 +8,7 @@ import { BEFORE_FINALIZING, COMMITS } from "../../release/releases.ts";
 import { createMachines } from "./containers.ts";
 import { Layers, run } from "./layers.ts";
 import { names } from "./names.ts";
+import { production } from "./production.ts";
 import { on, type Story } from "./story.ts";
 import { equal, hosts } from "./three-hosts.ts";
 import { access } from "./upgrade-access.ts";
@@ -79,6 +80,7 @@ const STORIES: Readonly<Record<string, Story>> = {
   equal,
   names,
   access,
+  production,
 };
 
 const chosen = Object.entries(STORIES).filter(([name]) => name === (values.only ?? name));
@@ -89,7 +91,10 @@ if (values.machines === undefined) {
   for (const [name, story] of chosen) {
     const npm = name === "unusual" && { npm: await layers.packages() };
     const older = [equal, access].includes(story) && { older: await layers.packages(BEFORE_FINALIZING) };
-    await story(await createMachines(layers, { ...packages, ...npm, ...older }));
+    const servers = story === production && {
+      servers: await layers.unpacked("servers", "nginx", "prometheus"),
+    };
+    await story(await createMachines(layers, { ...packages, ...npm, ...older, ...servers }));
     console.log(`The story ${name} has passed.`);
   }
   process.exit(0);

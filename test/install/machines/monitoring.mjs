@@ -1,0 +1,45 @@
+// Runs in the guest. Waits until Prometheus reports exactly the replicas in the arguments as down, and nothing else.
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const TIMEOUT_MS = 180_000;
+/** These alerts average over five minutes, so they are briefly pending after a failover on a busy machine. */
+const RATES = "TroikaCommitSlow|TroikaServerErrors|TroikaOperationsFail";
+const [down, startedAt] = [process.argv.slice(2), Date.now()];
+
+/**
+ * @param {string} query
+ * @returns {Promise<Record<string, string>[]>} the labels of each series
+ */
+async function series(query) {
+  const response = await fetch(`http://localhost:9090/api/v1/query?${new URLSearchParams({ query })}`);
+  return JSON.parse(await response.text()).data.result.map(
+    (/** @type {{ metric: object }} */ { metric }) => metric,
+  );
+}
+
+async function check() {
+  assert.deepEqual(await series(`timestamp(up) < ${startedAt / 1_000}`), []);
+  assert.equal((await series("count by (job) (up == 1)")).length, 2);
+  assert.deepEqual(
+    (await series("up == 0")).map(({ instance }) => instance),
+    down,
+  );
+  const alerts = await series(`ALERTS unless ALERTS{alertname=~"${RATES}",alertstate="pending"}`);
+  assert.deepEqual(
+    alerts
+      .map(({ alertname, alertstate, instance, peer }) => `${alertname} ${alertstate} ${peer ?? instance}`)
+      .sort(),
+    down.flatMap((name) => [`TroikaReplicaSilent firing ${name}`, `TroikaReplicaUnreachable firing ${name}`]),
+  );
+}
+
+for (; ; await sleep(1_000)) {
+  try {
+    await check();
+    break;
+  } catch (error) {
+    if (Date.now() > startedAt + TIMEOUT_MS) throw error;
+  }
+}
+console.log(`Prometheus reports ${down.join(", ") || "nothing"} as down.`);

@@ -1,0 +1,168 @@
+# The stages of production.ts. One machine, the office, runs the bucket, the pool, both clients, nginx and Prometheus.
+public_ca=/disk/public-ca
+tls=/var/lib/troika/tls
+
+# Runs a command from the manual as the operator.
+type_in() { (cd $home && as_person bash -ec "$1") 2>&1 | tee /trial/said; }
+
+# Takes a file name without its extension, the issuer's, and an X.509 extension.
+sign() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 90 -subj "/CN=${1##*/}" -config /dev/null \
+    -keyout "$1.key" -out "$1.pem" ${2:+-CA "$2.pem" -CAkey "$2.key"} -addext "$3"
+}
+
+# Like a real public CA, this one signs with an intermediate certificate.
+create_public_ca() {
+  mkdir $public_ca
+  sign $public_ca/root "" basicConstraints=critical,CA:true
+  sign $public_ca/intermediate $public_ca/root basicConstraints=critical,CA:true
+  trust_public_ca
+  systemctl set-environment NODE_USE_SYSTEM_CA=1 TRAFFIC_PAUSE_MS=4000
+}
+
+# Node would already know a real public CA.
+trust_public_ca() {
+  cat $public_ca/root.pem >>/etc/ssl/certs/ca-certificates.crt
+  echo NODE_USE_SYSTEM_CA=1 >/etc/sudo.env
+  echo "Defaults env_file=/etc/sudo.env" >/etc/sudoers.d/public-ca
+}
+
+# Writes a new certificate to the directory `lineage`, with certbot's file names.
+issue_certificate() {
+  mkdir -p -m 700 lineage
+  sign lineage/leaf $public_ca/intermediate "subjectAltName=$(echo DNS:{queue{1,2,3},proxy}.example.com | tr ' ' ,)"
+  cat lineage/leaf.pem $public_ca/intermediate.pem >lineage/fullchain.pem
+  mv lineage/leaf.key lineage/privkey.pem
+}
+
+serves_public_certificate() { test "$(served_certificate)" = "$(openssl x509 -in $tls/public.pem -noout -fingerprint)"; }
+
+# Runs a deploy hook as certbot does. Takes the hook's text, and the number of the name that points to this host.
+certbot() {
+  issue_certificate
+  echo "$1" >hook
+  chmod +x hook
+  RENEWED_LINEAGE=$PWD/lineage ./hook 2>&1 | tee said
+  cmp lineage/fullchain.pem $tls/public.pem
+  serves_public_certificate
+  grep -qF "https://queue$2.example.com:8443/dashboard" said
+  refuses 0 grep -c warning said >/dev/null
+}
+
+botch_renewal() {
+  local main=$(systemctl show --value -p MainPID troika)
+  issue_certificate
+  cp lineage/fullchain.pem $tls/public.pem
+  refuses "public.key doesn't match" troika hosts install
+  install -m 600 lineage/privkey.pem $tls/public.key
+  refuses "chown -h troika: $tls/public.key" troika hosts install
+  test "$(systemctl show --value -p MainPID troika)" = "$main"
+  check_own_commands
+}
+
+# Takes the machine whose backup disk is mounted, if it isn't this one.
+prepare_host() {
+  use-packages current
+  use_dns
+  mount_backup "-${1-$HOSTNAME}"
+}
+
+link_data_directory() {
+  mkdir /srv/troika
+  ln -s /srv/troika /var/lib/troika
+}
+
+point_here() {
+  { grep -vF " $1" /disk/names; echo "$(address_of "$HOSTNAME") $1"; } >/disk/names.new
+  mv /disk/names.new /disk/names
+}
+point_queue() { for nth in "$@"; do point_here "queue$nth.example.com"; done; }
+
+separate_tenants() {
+  sed -i '1a "TENANTS": "separate",' $tokens
+  as_person cp /disk/bucket.json $home
+}
+
+register_and_hand_out() {
+  operator circuits add mul --wasm /trial/mul.wasm --zkey /trial/mul.groth16.zkey --public p
+  operator circuits add blocks --external
+  operator token gpu-1 prover --circuits mul,blocks --out gpu-1
+  for name in app partner; do operator token $name submitter --out $name; done
+  for name in gpu-1 app partner; do send $name; done
+  tell_client "$(cat $home/app/url)"
+}
+
+sealed_pool() {
+  pool_and_client current
+  receive partner
+  type_in 'troika key pool.key >recipient'
+  echo METRICS_PORT=9464 >>/etc/troika/pool.env
+  type_in 'sudo troika-pool --install /etc/troika/pool --identity pool.key'
+}
+
+# Takes a role or --rotate.
+monitoring_token() {
+  trust_public_ca
+  operator token prometheus "$1" --out monitoring
+  send monitoring
+}
+
+start_prometheus() {
+  if systemctl is-active --quiet prometheus; then systemctl stop prometheus; fi
+  rm -rf $home/monitoring
+  receive monitoring
+  sed -i 's/targets: \[\]/targets: ["localhost:9464"]/' $home/monitoring/prometheus.yml
+  systemd-run --unit prometheus --uid person --working-directory $home /opt/packages/servers/usr/bin/prometheus \
+    --config.file monitoring/prometheus.yml --storage.tsdb.path monitoring/data
+}
+
+# Takes the manual's configuration.
+start_nginx() {
+  point_here proxy.example.com
+  issue_certificate
+  mkdir -p /etc/nginx/troika /var/{lib,log}/nginx
+  cp lineage/fullchain.pem /etc/nginx/troika/public.pem
+  cp lineage/privkey.pem /etc/nginx/troika/public.key
+  cat $home/app/ca.pem $public_ca/root.pem >/etc/nginx/troika/ca.pem
+  echo "events {} http { $1 }" |
+    sed -E 's/server 127\.0\.0\.([123])/server queue\1.example.com/; s/default localhost/default queue1.example.com/' >/etc/nginx/nginx.conf
+  local nginx=/opt/packages/servers/usr/sbin/nginx
+  systemd-run --unit nginx --service-type forking -p "ExecReload=$nginx -s reload" $nginx
+}
+
+# The tenant `app` connects directly. The tenant `partner` seals its tasks, and connects through nginx.
+check_tenants() {
+  export NODE_USE_SYSTEM_CA=1
+  NODE_EXTRA_CA_CERTS=$home/app/ca.pem node traffic.mjs check
+  TROIKA_URL=https://proxy.example.com TROIKA_TOKEN_FILE=$home/partner/token \
+    command troika submit mul '{"p":"'$RANDOM'","s":"11"}' --public p --seal "$(cat $home/recipient)" | tee said
+  grep -q "proof verified" said
+  local task=$(tail -n 1 /disk/accepted | cut -d' ' -f1)
+  for expected in app=200 partner=404; do
+    test "${expected#*=}" = "$(curl -sS -o /dev/null -w '%{http_code}' -H @<(echo "Authorization: Bearer $(cat "$home/${expected%=*}/token")") \
+      "https://proxy.example.com/api/v1/tasks/$task")"
+  done
+  test "$(systemctl show --value -p NRestarts troika-pool)" = 0
+}
+
+# These two take the replica that is down, if any.
+check_own_commands() {
+  if (($#)); then refuses "$1 is not healthy" operator cluster --check; else operator cluster --check; fi
+  backup_works
+}
+check_monitoring() { node monitoring.mjs "$@"; }
+
+backup_state() { find /mnt/backup -printf '%p %s %T@\n' | sort; }
+
+# Takes the manual's command.
+rehearse() {
+  local before=$(backup_state) task=$(grep -m 1 " blocks " /disk/accepted)
+  type_in "$1"
+  operator cluster --check
+  operator proof "${task%% *}" --out result
+  grep -rqF "${task##* }" $home/result
+  refuses "is a rehearsal" troika backup /mnt/backup
+  refuses 0 grep -c S3_ $tokens >/dev/null
+  test ! -e /etc/systemd/system/troika-backup.timer
+  test "$(backup_state)" = "$before"
+}
