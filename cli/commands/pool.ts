@@ -5,6 +5,9 @@ import { type ClusterChoice, withChoice } from "../connection/flags.ts";
 import { localClusters, requireRunning, trusted } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { shellWord } from "../terminal/output.ts";
 
 /** The token itself has no flag, because arguments are visible in the process list. */
 const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: string])[] = [
@@ -103,6 +106,10 @@ async function pool(
   if (flags.install?.startsWith("--"))
     throw new UsageProblem(
       "--install needs the directory that `troika token NAME prover --out DIR` creates.",
+    );
+  if (flags.try === undefined && flags.install === undefined && input && existsSync(join(input, "token")))
+    throw new UsageProblem(
+      `${input} is a token directory. To install the pool as a service, use --install ${shellWord(input)}.`,
     );
   if (flags.try === undefined && (input ?? flags.file) !== undefined)
     throw new UsageProblem(

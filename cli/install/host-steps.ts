@@ -107,6 +107,14 @@ function ownTokens({ paths, plan }: Installation, host: HostFiles): readonly Own
   return plan.backup === undefined ? [admin] : [admin, token(paths.job, "nightly-backup", "backup")];
 }
 
+/** Tests the tokens at the running host, and replaces those that were revoked. A joining host must have joined first. */
+export async function confirmTokens(installation: Installation): Promise<void> {
+  const { paths } = installation;
+  trustOwnHost(paths);
+  for (const { folder, ensure } of ownTokens(installation, await readHost(paths.host)))
+    await confirmToken(folder, ensure);
+}
+
 /** Writes the host's directory, and the credentials of root and the backup job. */
 async function placeHost(installation: Installation, host: HostFiles, is_joining: boolean): Promise<void> {
   const { paths, plan } = installation;
@@ -136,9 +144,7 @@ export function startStep(installation: Installation, { is_joining = false } = {
     // A restored public certificate is handed to the host only once. A later run would overwrite a renewed one.
     for (const name of ["public.pem", "public.key"]) rmSync(join(own, "tls", name), { force: true });
     await startService(machine);
-    trustOwnHost(paths);
-    for (const { folder, ensure } of ownTokens(installation, await readHost(paths.host)))
-      await confirmToken(folder, ensure);
+    if (!is_joining) await confirmTokens(installation);
   }
   return [`Install troika.service and start version ${VERSION}`, start];
 }

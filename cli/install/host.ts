@@ -41,7 +41,14 @@ import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
 import { BACKUP_UNIT, backUpNow, hasClusterJob, installBackupJob } from "./backup-job.ts";
 import { moveToBucket } from "./bucket.ts";
-import { type Installation, importStep, prepareSteps, startStep, syncDisks } from "./host-steps.ts";
+import {
+  confirmTokens,
+  type Installation,
+  importStep,
+  prepareSteps,
+  startStep,
+  syncDisks,
+} from "./host-steps.ts";
 import { removeInvitation } from "./invitation.ts";
 import { type Joined, joinCluster } from "./join.ts";
 import { type Machine, perform, type Step, withCleanup } from "./machine.ts";
@@ -87,6 +94,7 @@ function joinSteps(installation: Installation, pending: PendingJoin, onJoined: O
   async function join(): Promise<void> {
     onJoined(await joinCluster(machine, pending));
     await updateRecord(paths.hosts, { join: undefined });
+    await confirmTokens(installation);
   }
   return [
     ...prepareSteps(installation, { join: pending, ...(old_cluster && { old_cluster }) }),

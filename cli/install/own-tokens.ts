@@ -10,6 +10,7 @@ import { createClient } from "../../src/client/index.ts";
 import { endsWithHost, type Role } from "../../src/config/tokens.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { asOwnerOf } from "../system/ownership.ts";
+import { warn } from "../terminal/output.ts";
 import { readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import {
   randomToken,
@@ -39,6 +40,9 @@ export async function confirmToken(folder: string, create: () => Promise<void>):
       await createClient({ url, token, retry_for_ms: 0 }).session();
       return;
     } catch (error) {
+      // A host from `hosts init` is installed before the operator adds it to the cluster.
+      if (hasCode(error, "not-founded", "storage-lost", "removed"))
+        return warn(`the token in ${folder} can't be tested until this host is part of a cluster`);
       if (hasCode(error, "unauthorized") && !isReplaced) {
         rmSync(join(folder, "token"));
         await create();

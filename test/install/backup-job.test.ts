@@ -57,7 +57,7 @@ test("no installer replaces the job of another cluster", async () => {
   await expect(planInstallation(root, { publicName: ["localhost"], backupTo: disk })).rejects.toThrow(
     refusal,
   );
-  await expect(installing("grown")).rejects.toThrow("has not accepted the token");
+  await expect(installing("grown")).rejects.toThrow("Create a new token directory");
   expect(contentsOf(root)).toEqual(before);
 });
 

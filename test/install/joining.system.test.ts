@@ -133,7 +133,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       for (const secret of [read(first.paths.admin, "token"), '\\"nightly-backup\\"'])
         expect(whole).not.toContain(secret);
       writeFileSync(join(directory, "invitation.json"), whole.slice(0, -9));
-      await expectRefusal(second, { directory }, "copy it again");
+      await expectRefusal(second, { directory }, "Copy it again");
       writeFileSync(join(directory, "invitation.json"), `\uFEFF${whole.replaceAll("\n", "\r\n")}`);
 
       for (const start of ["sync", "systemctl restart"]) {
@@ -282,11 +282,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       await first.stop(UNIT);
       await expectRefusal(second, {}, `${ONE} is not healthy`);
       expect(await install(second, { force: true, dryRun: true })).toContain("Renew the host's certificate");
-      await expectRefusal(
-        spare,
-        { restore: second.disk, reuseBucket: true },
-        "do not restore it, but replace that host",
-      );
+      await expectRefusal(spare, { restore: second.disk, reuseBucket: true }, "replace that host");
     });
 
     await step(

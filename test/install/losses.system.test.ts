@@ -144,9 +144,9 @@ test.runIf(process.platform === "linux")("a full disk leaves no settings or keys
       encoding: "utf8",
     }).stderr;
   const [before, fresh] = [contentsOf(machine.paths.hosts), join(machine.root, "fresh")];
-  expect(init(fresh, "--name", "coordinator-1=https://127.0.0.1:9443")).toContain("EFBIG");
+  expect(init(fresh, "--name", "coordinator-1=https://127.0.0.1:9443")).toContain("too large");
   expect.soft(contentsOf(join(fresh, "authority"))).toEqual({});
-  expect(init(machine.paths.hosts)).toContain("EFBIG");
+  expect(init(machine.paths.hosts)).toContain("too large");
   expect(contentsOf(machine.paths.hosts)).toEqual(before);
 });
 

@@ -195,3 +195,8 @@ test("the installer rejects a link at the host's directory that the service coul
   mkdirSync(at("private/troika"), { recursive: true, mode: 0o700 });
   expect(await withoutChange({})).toContain("bind mount");
 });
+
+test("the pool suggests --install if it is given a token directory", async () => {
+  writeFileSync(at("token"), "secret");
+  await expect(troika("pool", machine.root)).rejects.toThrow(`--install '${machine.root}'`);
+});

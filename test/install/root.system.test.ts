@@ -50,7 +50,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
       const { status, stderr } = troika(`token a operator --file ${file}`);
       expect(readdirSync(at("private"))).toEqual(["a.json"]);
       expect(readFileSync(at("private/a.json"), "utf8")).toBe("{}");
-      expect([status, stderr]).toEqual([1, expect.stringContaining("EACCES")]);
+      expect([status, stderr]).toEqual([1, expect.stringContaining("permission")]);
     }
   });
 
@@ -102,7 +102,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     writeFileSync(at("private/token"), "secret");
     writeFileSync(at("private/export"), '{"type":"export","export_id":"a"}\n{"type":"end","lines":2}\n');
     symlinkSync(at("private/export"), at("service/backup.jsonl"));
-    await expect(importing()).rejects.toThrow("EACCES");
+    await expect(importing()).rejects.toThrow("permission");
     expect(received).toEqual([]);
     renameSync(at("private/export"), at("service/backup.jsonl"));
     await expect(importing()).rejects.toThrow("403");
