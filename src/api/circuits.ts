@@ -46,6 +46,10 @@ const registeredCircuit = z.looseObject({
       }),
     )
     .optional(),
+  inputs: z
+    .array(z.object({ name: z.string(), count: z.int() }))
+    .optional()
+    .describe("The names and lengths of all inputs, if they were registered and you pass `inputs=true`."),
   artifacts: z
     .record(
       z.string(),
@@ -106,14 +110,22 @@ type FieldOf<Union> = Union extends unknown ? keyof Union : never;
 type Complete<
   Table extends {
     readonly systems: Record<Stored["system"], number>;
-    readonly fields: Record<FieldOf<Stored>, number>;
+    // The router takes `inputs` out of the definition.
+    readonly fields: Record<Exclude<FieldOf<Stored>, "inputs">, number>;
     readonly artifact: Record<keyof Stored["artifacts"][string], number>;
   },
 > = Table;
 /** A proof system or a field without a row in `DEFINITION_RULES` is a type error here. The state machine cannot import their types. */
 export type DefinitionRules = Complete<typeof DEFINITION_RULES>;
 
-export const circuitParameters = z.object({ consistency: consistencyParameter });
+export const circuitParameters = z.object({
+  consistency: consistencyParameter,
+  // This is opt-in, because `pool --try` up to 0.9.0 rejects a circuit with an unknown field.
+  inputs: z
+    .literal("true", { error: "must be true, or be left out" })
+    .optional()
+    .describe("Includes the `inputs` of registered circuits."),
+});
 export const circuitListParameters = circuitParameters.extend({
   limit: limitParameter.optional(),
   cursor: identifier.optional().describe("The `next_cursor` of the previous page."),

@@ -280,11 +280,18 @@ export interface OperationCalls {
   ): Promise<never>;
 }
 
+export interface CircuitReadOptions extends ReadOptions {
+  /** Includes the names and lengths of a registered circuit's inputs, if the cluster has them. */
+  readonly inputs?: boolean;
+}
+
 export interface CircuitCalls {
   /** Lists the built-in circuits, and then up to 100 registered circuits at a time. */
-  list(options?: ReadOptions & { readonly limit?: number; readonly cursor?: string }): Promise<CircuitList>;
+  list(
+    options?: CircuitReadOptions & { readonly limit?: number; readonly cursor?: string },
+  ): Promise<CircuitList>;
   /** Returns a circuit with its verifying key. */
-  get(circuit: string, options?: ReadOptions): Promise<CircuitAnswer>;
+  get(circuit: string, options?: CircuitReadOptions): Promise<CircuitAnswer>;
   /** Registers a circuit. Needs a token with the role operator. */
   put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitAnswer>;
   /** The circuit takes no new tasks, until `put` registers the same definition again. */

@@ -149,7 +149,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
   }
 
   const checkClear = clearCheck<CallOptions>((circuit, options) =>
-    get(at`/api/v1/circuits/${circuit}`, "name", options),
+    get(at`/api/v1/circuits/${circuit}`, "name", options, { inputs: options?.inputs ? "true" : undefined }),
   );
 
   function replicaPath(replica: string | undefined, path: string): string {
@@ -264,8 +264,15 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     operations: operationCalls(channel, options),
     circuits: {
       list: ({ limit, cursor, ...options } = {}) =>
-        read("/api/v1/circuits", "items", options, { limit, cursor }),
-      get: (circuit, options) => read(at`/api/v1/circuits/${circuit}`, "name", options),
+        read("/api/v1/circuits", "items", options, {
+          limit,
+          cursor,
+          inputs: options.inputs ? "true" : undefined,
+        }),
+      get: (circuit, options) =>
+        read(at`/api/v1/circuits/${circuit}`, "name", options, {
+          inputs: options?.inputs ? "true" : undefined,
+        }),
       put: async (circuit, body, { signal, retry_for_ms } = {}) => {
         const path = at`/api/v1/circuits/${circuit}`;
         const sent = channel({

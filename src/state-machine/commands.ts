@@ -11,6 +11,7 @@ import type {
   CircuitDefinition,
   CircuitRecord,
   FailureCause,
+  InputList,
   Instant,
   LeasePhase,
   OperationRecord,
@@ -286,6 +287,8 @@ export interface PutCircuit extends CommandBase {
   readonly circuit: Required<Pick<CircuitRecord, "name" | "vk_hash" | "digest">> &
     Pick<CircuitRecord, "max_runtime_ms" | "capability">;
   readonly definition: CircuitDefinition;
+  /** Replaces the stored input list, if present. Rules before `inputLists` ignore it, as older code does. */
+  readonly inputs?: InputList;
   /** The artifacts, if some are in the store. */
   readonly files?: NamedFiles;
   /** The router has found that the stored definition of the retired circuit has the same digest. */

@@ -5,6 +5,7 @@ import type {
   CircuitRecord,
   EventRecord,
   HistoryRecord,
+  InputList,
   Instant,
   OperationRecord,
   TaskRecord,
@@ -18,7 +19,7 @@ import type { TokenRecord } from "./token-records.ts";
  */
 export interface ExportedRecords {
   /** A circuit is exported with its definition, if that is still stored. */
-  circuit: CircuitRecord & { readonly definition?: CircuitDefinition };
+  circuit: CircuitRecord & { readonly definition?: CircuitDefinition; readonly inputs?: InputList };
   event: EventRecord;
   /** The record of a file is exported without the file's bytes. */
   file: FileRecord;

@@ -10,6 +10,7 @@ import type {
   CircuitDefinition,
   CircuitRecord,
   HistoryRecord,
+  InputList,
   Instant,
   OperationRecord,
   TaskRecord,
@@ -100,8 +101,8 @@ type Question =
   /** Selects the files that the caller's tasks and circuits may refer to. */
   | { readonly type: "nameable-files"; readonly file_ids: readonly string[] }
   /** Reads a registered circuit. */
-  | { readonly type: "circuit"; readonly name: string }
-  | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string }
+  | { readonly type: "circuit"; readonly name: string; readonly inputs?: true }
+  | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string; readonly inputs?: true }
   /** Reads the key hashes of registered circuits. A circuit that needs a capability outside `capabilities` is left out. */
   | {
       readonly type: "circuit-keys";
@@ -336,6 +337,8 @@ export type CircuitView = Pick<CircuitRecord, "name" | "vk_hash" | "retired"> & 
   readonly paused?: true;
   /** Absent for a retired circuit whose definition is no longer stored. */
   readonly definition?: CircuitDefinition;
+  /** Present only if the query asks for it. Older routers would pass it on to programs that reject it. */
+  readonly inputs?: InputList;
 };
 
 type Column = readonly number[];

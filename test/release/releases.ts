@@ -13,6 +13,9 @@ export const RELEASED_RULES = Math.max(...RELEASES.map(({ rules }) => rules));
 /** The last release with older rules than today's. An upgrade from it has to be finalized. */
 export const BEFORE_FINALIZING = RELEASES.findLast(({ rules }) => rules < RULES_VERSION)?.commit ?? "";
 
+/** Release 0.7.0, the last one without stored tokens, backup reports and revived circuits. */
+export const BEFORE_STORED_TOKENS = "62c52322";
+
 export const surfaceFile = (commit: string): URL => new URL(`${commit}/surface.json`, import.meta.url);
 export const documentFile = (commit: string): URL => new URL(`${commit}/openapi.json.br`, import.meta.url);
 

@@ -1,6 +1,7 @@
 /** The time that a task has for transient failures in its last round. */
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { withExtendedWait } from "../../src/replica/leader/fault-wait.ts";
+import { Members } from "../../src/replica/membership/members.ts";
 import { Machine } from "../state-machine/machine.ts";
 import { Group, NAMES, submission } from "./harness.ts";
 
@@ -10,7 +11,9 @@ const boot_id = "boot-1";
 test("a task survives a lost connection after a long last round, but not endless ones", async () => {
   const group = await Group.founded({ variables: { LEASE_MS: "300000", SLEEP_AFTER_MS: "0" } });
   onTestFinished(() => group.release());
-  // Only a group that is not finalised needs the leader's estimate.
+  // Only a group that still has a member with rules 12 needs the leader's estimate.
+  const known = vi.spyOn(Members.prototype, "rules", "get").mockReturnValue(12);
+  onTestFinished(() => known.mockRestore());
   for (const name of NAMES) {
     const query = "UPDATE state SET body = json_set(body, '$.rules', 12) WHERE key = 'founding'";
     group.platform.instance(name).disk.exec(query, []);

@@ -168,6 +168,30 @@ describe("the calculators of accepted proofs", () => {
   });
 });
 
+describe("an input list", () => {
+  const inputs = [{ name: "salt", count: 1 }];
+  const listed = ({ coordinator }: Machine) =>
+    coordinator.query({ type: "circuit", name: "age", inputs: true })?.inputs;
+
+  test("can be added later, survives a registration without one, and is shown only on request", () => {
+    const machine = machineWithCircuit();
+    const before = shown(machine);
+    machine.apply(Object.assign(putCircuit("age"), { inputs }));
+    machine.apply(putCircuit("age"));
+    expect(listed(machine)).toEqual(inputs);
+    expect(shown(machine)).toEqual(before);
+    expect(machine.coordinator.query({ type: "circuits", limit: 1 }).items[0]).not.toHaveProperty("inputs");
+  });
+
+  test("is neither stored nor imported by rules 13", () => {
+    const machine = new Machine();
+    machine.v = 13;
+    expect(machine.apply(Object.assign(putCircuit("age"), { inputs })).outcome.type).toBe("circuit-put");
+    expect(machine.records.get("circuit_definitions", "age")).not.toHaveProperty("inputs");
+    expect(lineVersion({ type: "circuit", record: { v: 1, name: "age", vk_hash: "h", inputs } })).toBe(14);
+  });
+});
+
 describe("the list", () => {
   test("has every circuit with a definition, without keys, page by page", () => {
     const machine = new Machine();

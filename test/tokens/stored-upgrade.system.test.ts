@@ -1,15 +1,19 @@
-/** `troika token` on a cluster that a release with older rules created. */
+/** `troika token` on a cluster whose upgrade from 0.7.0 to 0.9.0 was never finalized. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { BEFORE_FINALIZING } from "../release/releases.ts";
+import { BEFORE_STORED_TOKENS } from "../release/releases.ts";
 import { REPLICAS } from "../support/group.ts";
 import { entryOf } from "../support/tokens.ts";
-import { startOlder } from "../upgrade/older-replicas.ts";
+import { startOlder, switchCode } from "../upgrade/older-replicas.ts";
 
 test("the command says how to finalize, and works afterwards", async () => {
   const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator")]);
-  const { url, close } = await startOlder(BEFORE_FINALIZING, { TROIKA_TOKENS, PROFILE: "geo" });
+  const { url, close } = await startOlder(
+    BEFORE_STORED_TOKENS,
+    { TROIKA_TOKENS, PROFILE: "geo" },
+    "8025ed9a",
+  );
   onTestFinished(async () => {
     vi.unstubAllEnvs();
     await close();
@@ -26,6 +30,7 @@ test("the command says how to finalize, and works afterwards", async () => {
   await expect(troika("token", "ops", "--revoke")).rejects.toThrow(/cluster finalize.*use --file/);
   expect((await troika("token", "--list")).output).toMatch(/^ops .* variable$/m);
 
+  for (const name of REPLICAS) await switchCode(url, client, name);
   await troika("cluster", "finalize");
   const token = (await troika("token", "gpu", "prover")).output.trim();
   expect(await createClient({ url, token }).session()).toMatchObject({ token: "gpu" });

@@ -1,18 +1,18 @@
-/** Backups, imports and retired circuits in a cluster that a release with older rules created. */
+/** Backups, imports and retired circuits in a cluster whose upgrade from 0.7.0 to 0.9.0 was never finalized. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
 import { exportIn, newFolder } from "../backup/support.ts";
 import { troika } from "../cli/in-process.ts";
-import { BEFORE_FINALIZING } from "../release/releases.ts";
+import { BEFORE_STORED_TOKENS } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
-import { startOlder } from "./older-replicas.ts";
+import { startOlder, switchCode } from "./older-replicas.ts";
 
 async function upgraded() {
   const bucket = await startMemoryBucket();
-  const workerd = await startOlder(BEFORE_FINALIZING, bucket.variables);
+  const workerd = await startOlder(BEFORE_STORED_TOKENS, bucket.variables, "8025ed9a");
   onTestFinished(() => workerd.close().finally(() => bucket.close()));
   const group = new Group(workerd.url);
   await group.ready();
@@ -45,6 +45,7 @@ test("what needs the newest rules waits until the upgrade is finalized, and a ba
     "Run `troika cluster finalize`, and then rerun the import",
   );
 
+  for (const name of REPLICAS) await switchCode(workerd.url, group.client, name);
   await cluster.finalize();
   expect((await cli("import", file)).output).toContain("Imported all 3 lines");
   await register();

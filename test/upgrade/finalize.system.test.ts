@@ -5,7 +5,7 @@ import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts
 import { BEFORE_FINALIZING } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import type { Workerd } from "../support/workerd.ts";
-import { startOlder } from "./older-replicas.ts";
+import { startOlder, switchCode } from "./older-replicas.ts";
 
 let workerd: Workerd;
 let group: Group;
@@ -19,11 +19,7 @@ afterAll(() => workerd.close());
 
 async function run(code: "old" | "new", ...names: string[]): Promise<void> {
   for (const name of names) {
-    await fetch(`${workerd.url}/upgrade/${name}`, { method: code === "new" ? "POST" : "DELETE" });
-    await group.fault(name, { action: "reset" });
-    await expect
-      .poll(async () => (await group.client.health(name)).raft.rules === undefined)
-      .toBe(code === "old");
+    await switchCode(workerd.url, group.client, name, code);
     await group.ready();
   }
 }

@@ -3,21 +3,30 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import type { Client } from "../../src/client/index.ts";
+import { eventually } from "../cluster/harness.ts";
 import { startWorkerd, type Workerd } from "../support/workerd.ts";
 import { recorded } from "./recorded.ts";
 
 const UPGRADING = fileURLToPath(new URL("../support/upgrading-worker.ts", import.meta.url));
 
-export async function startOlder(commit: string, variables: Record<string, string> = {}): Promise<Workerd> {
+/** @param newer A commit that the replicas run after their first upgrade. Their second one then brings today's code. */
+export async function startOlder(
+  commit: string,
+  variables: Record<string, string> = {},
+  newer?: string,
+): Promise<Workerd> {
   const scratch = await mkdtemp(join(tmpdir(), "troika-upgrade-"));
   try {
     await writeFile(join(scratch, "older.js"), await recorded(commit, "replica.js"));
+    if (newer) await writeFile(join(scratch, "newer.js"), await recorded(newer, "replica.js"));
     const entry = join(scratch, "worker.ts");
     const lines = [
       `import { upgradable } from ${JSON.stringify(UPGRADING)};`,
       'import { Replica as Older } from "./older.js";',
       `export { default } from ${JSON.stringify(UPGRADING)};`,
-      "export const Replica = upgradable(Older);",
+      newer ? 'import { Replica as Newer } from "./newer.js";' : "const Newer = undefined;",
+      "export const Replica = upgradable(Older, Newer);",
     ];
     await writeFile(entry, lines.join("\n"));
     return await startWorkerd(
@@ -28,4 +37,19 @@ export async function startOlder(commit: string, variables: Record<string, strin
   } finally {
     await rm(scratch, { recursive: true });
   }
+}
+
+/** Restarts a replica with the next version's code, or with its oldest code, and waits until it is healthy. */
+export async function switchCode(
+  url: string,
+  client: Client,
+  name: string,
+  code: "old" | "new" = "new",
+): Promise<void> {
+  await fetch(`${url}/upgrade/${name}`, { method: code === "new" ? "POST" : "DELETE" });
+  await client.fault(name, "reset");
+  await eventually(`${name} runs the ${code} code`, async () => {
+    const hasRestarted = await (await fetch(`${url}/upgrade/${name}`)).json();
+    return (await client.health(name)).status === "healthy" && hasRestarted === true;
+  });
 }

@@ -154,7 +154,9 @@ async function registeredCircuits(
   const all_names = new Set<string>();
   let limited_to: readonly string[] | undefined;
   const found: RegisteredCircuit[] = [];
-  for await (const page of pagesOf((from) => client.circuits.list({ signal, retry_for_ms: 0, ...from }))) {
+  for await (const page of pagesOf((from) =>
+    client.circuits.list({ signal, retry_for_ms: 0, inputs: true, ...from }),
+  )) {
     for (const item of page.items) {
       all_names.add(item.name);
       const parsed = registeredCircuit.safeParse(item);

@@ -42,6 +42,7 @@ import { refusalAfterFinalizing } from "./circuit-revival.ts";
 import { propose, readHeaders } from "./requests.ts";
 
 const LIST_LIMIT_DEFAULT = 100;
+const WITH_INPUTS = { inputs: true } as const;
 
 function renderBuiltIn(circuit: Circuit): BuiltInCircuit {
   const { name, circuit_type, description, vk_hash, setup, signals, input } = circuit;
@@ -52,8 +53,13 @@ function renderBuiltIn(circuit: Circuit): BuiltInCircuit {
   return { source: "built-in", name, circuit_type, description, vk_hash, setup, statement, input_schema };
 }
 
-function renderRegistered({ definition, ...circuit }: CircuitView): RegisteredCircuit {
-  const view: RegisteredCircuit = { source: "registered", ...circuit, ...definition };
+function renderRegistered({ definition, inputs, ...circuit }: CircuitView): RegisteredCircuit {
+  const view: RegisteredCircuit = {
+    source: "registered",
+    ...circuit,
+    ...definition,
+    ...(inputs && { inputs: [...inputs] }),
+  };
   const advisories = systemNamed(view.system ?? "")?.advisories?.(view) ?? [];
   return advisories.length === 0 ? view : { ...view, warnings: [...(view.warnings ?? []), ...advisories] };
 }
@@ -102,8 +108,13 @@ export const circuitRoutes: readonly Route[] = [
     query: circuitListParameters,
     responses: { 200: { description: "One page of circuits.", body: circuitList, headers: READ_HEADERS } },
     problems: READ_PROBLEMS,
-    handle: async (context, { query: { consistency, limit = LIST_LIMIT_DEFAULT, cursor } }) => {
-      const page = { type: "circuits", limit, ...withoutUndefined({ cursor }) } as const;
+    handle: async (context, { query: { consistency, limit = LIST_LIMIT_DEFAULT, cursor, inputs } }) => {
+      const page = {
+        type: "circuits",
+        limit,
+        ...withoutUndefined({ cursor }),
+        ...(inputs && WITH_INPUTS),
+      } as const;
       const read = await context.cluster.read(page, consistency);
       if (!read.ok) return read.problem;
       const { items, next_cursor, paused } = read.value.result;
@@ -134,7 +145,10 @@ export const circuitRoutes: readonly Route[] = [
         const view = withPause(renderBuiltIn(builtIn), list.ok ? list.value.result.paused : undefined);
         return json(context, 200, { ...view, verifying_key: builtIn.verifying_key });
       }
-      const read = await context.cluster.read({ type: "circuit", name }, query.consistency);
+      const read = await context.cluster.read(
+        { type: "circuit", name, ...(query.inputs && WITH_INPUTS) },
+        query.consistency,
+      );
       if (!read.ok) return read.problem;
       const { result: circuit } = read.value;
       if (circuit !== null) return json(context, 200, renderRegistered(circuit), readHeaders(read.value));
@@ -197,9 +211,15 @@ export const circuitRoutes: readonly Route[] = [
         digest: await sha256Hex(immutablePart(definition)),
         ...withoutUndefined({ max_runtime_ms, capability: systemOf(definition).capability(definition) }),
       };
-      const stored = { ...definition, binds, warnings };
+      const { inputs, ...stored } = { inputs: undefined, ...definition, binds, warnings };
       const files = storedIds(definition.artifacts).length > 0 && { files: definition.artifacts };
-      const command = { type: "put-circuit", circuit, definition: stored, ...files } as const;
+      const command = {
+        type: "put-circuit",
+        circuit,
+        definition: stored,
+        ...files,
+        ...(inputs && { inputs }),
+      } as const;
       let put = await propose(context, command, "circuit-put");
       if (!put.ok && put.problem.code === "circuit-exists") {
         // The record of a retired circuit has lost its digest, so the stored definition is compared here. It never changes.

@@ -16,6 +16,7 @@ import { withClientUrls } from "../client-urls.ts";
 import { differingStores } from "../differing-stores.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
 import { ANSWER_MS, hostWarnings, toleranceOf } from "../overview.ts";
+import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { json } from "../reply.ts";
 import {
   createRoute,
@@ -55,9 +56,19 @@ async function finalize(context: RequestContext): Promise<HandlerResult> {
   const health = await observe({ ...context, replica: undefined }, "health");
   if (!health.ok) return health.problem;
   const { node_id, rules } = health.value.raft;
-  if (rules === undefined)
-    return problem("upgrade-pending", `${node_id} runs an older release: upgrade it, and try again`);
-  return changeCluster(context, 200, { change: "finalize" });
+  const olderLeader = problem(
+    "upgrade-pending",
+    `${node_id} runs an older release: upgrade it, and try again`,
+  );
+  if (rules === undefined) return olderLeader;
+  const change = { change: "finalize" } as const;
+  Object.assign(context.logged, change);
+  const changed = await context.cluster.change(change);
+  if (!changed.ok) return changed.problem;
+  // A leader of 0.8.0 or 0.9.0 reports success for the newest rules that it knows.
+  const { value } = changed;
+  if (value.type !== "finalized" || value.rules < RULES_VERSION) return olderLeader;
+  return json(context, 200, { rules: value.rules });
 }
 
 export const memberRoutes: readonly Route[] = [

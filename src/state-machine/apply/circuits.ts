@@ -17,7 +17,10 @@ export const TOO_MANY_CIRCUITS = `the cluster has reached its limit of ${CIRCUIT
 /** This limit includes retired circuits, because each of them keeps about 500 bytes of memory forever. */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
-export function putCircuit(state: State, { circuit, definition, files, revives, by }: PutCircuit): Outcome {
+export function putCircuit(
+  state: State,
+  { circuit, definition, inputs, files, revives, by }: PutCircuit,
+): Outcome {
   const { circuits } = state;
   const { name, digest } = circuit;
   const before = circuits.get(name);
@@ -43,7 +46,7 @@ export function putCircuit(state: State, { circuit, definition, files, revives, 
   state.files.endHold(file_ids);
   state.files.refer(CIRCUITS, before?.files, file_ids);
   const kept = before?.calculators && { calculators: before.calculators };
-  circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }), ...kept }, definition);
+  circuits.put({ v: 1, ...circuit, ...(files && { files: file_ids }), ...kept }, definition, inputs);
   if (before !== undefined && before.max_runtime_ms !== circuit.max_runtime_ms)
     for (const { task, attempt } of state.leases()) state.tasks.setTimeLimit(task, attempt);
   return { type: "circuit-put", created: before === undefined || before.retired === true };
@@ -98,13 +101,13 @@ export function restoreCircuit(
   { circuits, files, rules }: State,
   record: ExportedRecords["circuit"],
 ): string | undefined {
-  const { definition, ...circuit } = record;
+  const { definition, inputs, ...circuit } = record;
   const { name, vk_hash, digest } = circuit;
   const keeps_key = rules >= RULE.keepsRetiredKeys && circuit.retired && definition !== undefined;
   if (!keeps_key && (digest === undefined) !== (definition === undefined))
     return `circuit ${name} must have both digest and definition, or neither`;
   const here = circuits.get(name);
-  if (here === undefined) circuits.put(circuit, definition);
+  if (here === undefined) circuits.put(circuit, definition, inputs);
   else if (here.vk_hash !== vk_hash || here.digest !== digest)
     return `circuit ${name} already exists in this cluster with a different definition`;
   else files.refer(CIRCUITS, circuit.files, []);

@@ -9,10 +9,10 @@ import type { CircuitView, Page, Query } from "../views.ts";
 /** Bounds the keys that one page reads, although it shows none. Keys with this many signals have up to 4 MB together. */
 const SIGNALS_READ_MAX = 16_384;
 
-export function circuitView({ circuits, tasks }: State, name: string): CircuitView | null {
+export function circuitView({ circuits, tasks }: State, name: string, withInputs?: true): CircuitView | null {
   const circuit = circuits.get(name);
   if (circuit === undefined) return null;
-  const view = viewOf(circuit, circuits.definition(name));
+  const view = viewOf(circuit, circuits.definition(name), withInputs && circuits.inputs(name));
   return tasks.queue.paused.has(name) ? { ...view, paused: true } : view;
 }
 
@@ -22,7 +22,7 @@ export function circuitView({ circuits, tasks }: State, name: string): CircuitVi
  */
 export function circuitsPage(
   { circuits }: State,
-  { limit, cursor = "", by }: Extract<Query, { readonly type: "circuits" }>,
+  { limit, cursor = "", by, inputs }: Extract<Query, { readonly type: "circuits" }>,
 ): Page<CircuitView> {
   const page = new PageBuilder<CircuitView>(limit);
   let signals = 0;
@@ -32,7 +32,7 @@ export function circuitsPage(
     const { verifying_key: _, ...definition } = stored;
     const full = page.full || signals >= SIGNALS_READ_MAX;
     signals += signalCount(stored);
-    if (!full && page.add(viewOf(circuit, definition))) continue;
+    if (!full && page.add(viewOf(circuit, definition, inputs && circuits.inputs(circuit.name)))) continue;
     const next_cursor = page.items.at(-1)?.name;
     return { items: page.items, ...(next_cursor === undefined ? {} : { next_cursor }) };
   }
@@ -56,6 +56,13 @@ export function circuitKeys(
 function viewOf(
   { name, vk_hash, retired }: CircuitRecord,
   definition: CircuitView["definition"],
+  inputs: CircuitView["inputs"],
 ): CircuitView {
-  return { name, vk_hash, ...(retired && { retired }), ...(definition && { definition }) };
+  return {
+    name,
+    vk_hash,
+    ...(retired && { retired }),
+    ...(definition && { definition }),
+    ...(inputs && { inputs }),
+  };
 }

@@ -101,7 +101,9 @@ function linesOf(
   function* wholeCircuits(): Generator<ExportedRecords["circuit"]> {
     for (const circuit of circuits) {
       const kept = snapshot.get("circuit_definitions", circuit.name);
-      yield kept === undefined ? circuit : { ...circuit, definition: kept.definition };
+      yield kept === undefined
+        ? circuit
+        : { ...circuit, definition: kept.definition, ...(kept.inputs && { inputs: kept.inputs }) };
     }
   }
 

@@ -4,7 +4,7 @@
  */
 
 import type { RecordTypes, Table } from "../record-store.ts";
-import { CALCULATORS_MAX, type CircuitDefinition, type CircuitRecord } from "../records.ts";
+import { CALCULATORS_MAX, type CircuitDefinition, type CircuitRecord, type InputList } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { CIRCUITS, type FileRegister } from "./file-register.ts";
 
@@ -43,11 +43,17 @@ export class CircuitRegister {
     return this.#records.get("circuit_definitions", name)?.definition;
   }
 
-  put(circuit: CircuitRecord, definition: CircuitDefinition | undefined): void {
+  inputs(name: string): InputList | undefined {
+    return this.#records.get("circuit_definitions", name)?.inputs;
+  }
+
+  /** Without a new input list, the circuit keeps the one that it has, because its files can't have changed. */
+  put(circuit: CircuitRecord, definition: CircuitDefinition | undefined, list?: InputList): void {
     this.changes++;
     this.#records.put("circuits", circuit.name, circuit);
-    if (definition !== undefined)
-      this.#records.put("circuit_definitions", circuit.name, { v: 1, definition });
+    if (definition === undefined) return;
+    const inputs = this.#records.rules >= RULE.inputLists && (list ?? this.inputs(circuit.name));
+    this.#records.put("circuit_definitions", circuit.name, { v: 1, definition, ...(inputs && { inputs }) });
   }
 
   /** The circuit is listed until its last open task has ended. Its definition stays, because proofs are useless without their key. */

@@ -211,7 +211,6 @@ end_shared_tokens() {
 }
 
 finalize() {
-  refuses finalize troika token late submitter
   operator cluster finalize
   create_token late
 }

@@ -116,7 +116,7 @@ export const equal: Story = async (fresh) => {
   await on(heir, "end_shared_tokens", "admin");
   await check(workplace, all);
 
-  await on(heir, "upgrade_host", "older");
+  await on(heir, "upgrade_host", "released");
   await check(workplace, all);
   await on(heir, "upgrade_host", "current");
   await on(third, "finalize");

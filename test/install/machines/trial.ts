@@ -4,7 +4,7 @@
  * `--cache FOLDER` keeps Debian and the packages between runs.
  */
 import { parseArgs } from "node:util";
-import { BEFORE_FINALIZING, COMMITS } from "../../release/releases.ts";
+import { BEFORE_STORED_TOKENS, COMMITS } from "../../release/releases.ts";
 import { createMachines } from "./containers.ts";
 import { Layers, run } from "./layers.ts";
 import { names } from "./names.ts";
@@ -90,7 +90,7 @@ const packages = { released: await layers.packages(COMMITS.at(-1)), current: awa
 if (values.machines === undefined) {
   for (const [name, story] of chosen) {
     const npm = name === "unusual" && { npm: await layers.packages() };
-    const older = [equal, access].includes(story) && { older: await layers.packages(BEFORE_FINALIZING) };
+    const older = [equal, access].includes(story) && { older: await layers.packages(BEFORE_STORED_TOKENS) };
     const servers = story === production && {
       servers: await layers.unpacked("servers", "nginx", "prometheus"),
     };

@@ -32,6 +32,13 @@ const signal = z.strictObject({
   count: z.int().positive().max(SIGNALS_MAX).default(1).describe("The length of an array signal."),
 });
 
+const INPUTS_MAX = 256;
+
+/** See input-list.ts. It takes at most 26 KB. */
+export const inputList = z
+  .array(z.strictObject({ name: signal.shape.name, count: z.int().positive().default(1) }))
+  .max(INPUTS_MAX);
+
 /** Only the head of the verifying key is checked here, so that a key of another protocol is refused with that reason. */
 const verifyingKey = z
   .looseObject({ protocol: z.string(), curve: z.string(), nPublic: z.int().nonnegative() })
@@ -50,6 +57,11 @@ const keyedDefinition = z.strictObject({
     .max(SIGNALS_MAX)
     .describe(
       "The public signals, in order. The prover determines those that have neither `from` nor `equals`.",
+    ),
+  inputs: inputList
+    .optional()
+    .describe(
+      "The names and lengths of all inputs, public and private. They are only displayed and used in error messages. If you omit them, the circuit keeps its current list. They are ignored until an upgrade from 0.9.0 or earlier is finalized.",
     ),
   witness_only: z
     .boolean()
