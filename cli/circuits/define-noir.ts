@@ -7,6 +7,7 @@ import { usableCores } from "../../process/cgroup.ts";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import { statementOf, vkHash } from "../../src/proofs/registered/index.ts";
 import { elementNames } from "../../src/proofs/signal-input.ts";
 import { signalsOf } from "../../src/proofs/systems/noir/abi.ts";
@@ -30,9 +31,11 @@ import { withProgress } from "../terminal/progress.ts";
 import { checked, type Defined } from "./define.ts";
 import { readInput } from "./input.ts";
 import { openNoirSource } from "./noir-source.ts";
+import { downloadLikePool } from "./pool-download.ts";
 import { publish } from "./publish.ts";
 import { openSource, reading, type Source } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
+import { trialProblem } from "./trial.ts";
 
 /** The flags of `circuits add --noir`. */
 export interface NoirAddition extends Target {
@@ -60,7 +63,7 @@ function crsIn(folder: string): Promise<string> {
     const { buffer } = await file.read(Buffer.alloc(2 * POINT_BYTES)).finally(() => file.close());
     if (numbersIn(buffer).join() !== IGNITION.join())
       throw new BadFile(
-        "does not begin with the uncompressed points of Aztec's CRS, as the one in ~/.bb-crs does",
+        "does not begin with the uncompressed points of Aztec's CRS. Use the file that bb downloads to ~/.bb-crs",
       );
     return path;
   });
@@ -81,8 +84,7 @@ async function tryProgram(
   { abi }: Program,
   setting: Setting & { readonly directory: string },
 ): Promise<void> {
-  const failed = (reason: string) =>
-    new Problem(`${name} was not registered, because --try ${file} failed: ${reason}.`);
+  const failed = (reason: string) => trialProblem(name, file, reason);
   const submission = registeredSubmission(readInput(`@${file}`));
   const result = statementOf(definition, { ...submission, context: "0" });
   if (!result.ok) throw failed(`${result.field} ${result.detail}`);
@@ -114,6 +116,7 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
   try {
     requireNoirPackages();
     const source = await openNoirSource(options.noir, scratch);
+    const hostWarnings = options.try === undefined ? [] : await downloadLikePool([source], options);
     const program = await reading(source.given, () => readProgram(source.path));
     const ofVersion = `${source.given} was compiled by Noir ${program.noir_version}`;
     const crs = options.crs === undefined ? undefined : await crsIn(options.crs);
@@ -153,13 +156,14 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
     };
     const untested = program.noir_version !== NOIR_VERSION && tried === undefined;
     const warnings = [
+      ...hostWarnings,
       ...(crs === undefined ? [NO_CRS] : []),
       ...(untested ? [`${ofVersion}, and pools may not be able to run it. ${VERSIONS}.`] : []),
     ];
     return { definition: { ...body, artifacts }, warnings };
   } catch (error) {
     if (!(error instanceof ProverError)) throw error;
-    throw new Problem(`Circuit ${name} cannot be registered: ${error.message}.`);
+    throw new Problem(sentence(error.message));
   } finally {
     process.off("SIGINT", interrupt);
     await rm(scratch, { recursive: true, force: true });

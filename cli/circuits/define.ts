@@ -6,13 +6,15 @@ import { basename, dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { checkDefinition, circuitDefinition } from "../../src/proofs/registered/index.ts";
 import { misfit, type ProvingKey, readProvingKey } from "../../worker-sim/prover/binary-files.ts";
 import { type Calculator, loadCalculator } from "../../worker-sim/prover/calculator.ts";
 import { sizeWarning } from "../../worker-sim/prover/common/limits.ts";
-import { clientFor, orProblem, type Target } from "../connection/target.ts";
+import { clientFor, type Target } from "../connection/target.ts";
+import { readInputList, whyNotStored } from "./input-list.ts";
 import { publish } from "./publish.ts";
 import {
   assertOrder,
@@ -56,7 +58,7 @@ export async function define(options: Addition): Promise<Defined> {
     const witness_only = options.wasm === undefined && !options.nativeWitness;
     if (witness_only && options.context !== undefined)
       throw new UsageProblem(
-        "--context needs --wasm or --native-witness, because the context is chosen after a task's submission.",
+        "--context needs --wasm or --native-witness, because the context is chosen after a task is submitted.",
       );
     const wasm = options.wasm === undefined ? undefined : await openSource(options.wasm, scratch);
     const calculator =
@@ -65,7 +67,9 @@ export async function define(options: Addition): Promise<Defined> {
     const key = await reading(zkey.given, () => readProvingKey(zkey.path));
     const reason = calculator && misfit(calculator, key);
     if (reason !== undefined)
-      throw new Problem(`${wasm?.given} does not belong to ${zkey.given}: ${reason}.`);
+      throw new Problem(
+        `${wasm?.given} doesn't match ${zkey.given}: ${reason}. Use a wasm and a zkey from the same build.`,
+      );
     const { protocol: system, nPublic } = key.verifying_key;
     const found = withContext(await publicSignals(options, nPublic, calculator), options);
     const { signals, warnings } = await asRegistered(found, options);
@@ -82,11 +86,21 @@ export async function define(options: Addition): Promise<Defined> {
       );
     const too_large = sizeWarning(key);
     if (too_large !== undefined) warnings.push(too_large);
+    const sym = symbolsOf(options);
+    const listed =
+      calculator && sym !== undefined ? await readInputList(sym, nPublic, calculator) : undefined;
+    // The pool supplies the context, so it isn't part of a task's input.
+    const inputs = listed?.filter((input) => input.name !== options.context);
     let tried: Defined["tried"];
     if (options.try !== undefined) {
       const { tryCircuit } = await import("./trial.ts");
+      const { downloadLikePool } = await import("./pool-download.ts");
+      warnings.push(...(await downloadLikePool(wasm ? [wasm, zkey] : [zkey], options)));
       const files = { wasm: wasm?.path, zkey: zkey.path };
-      const trial = await tryCircuit({ name, definition, signals, files, order: key.order }, options.try);
+      const trial = await tryCircuit(
+        { name, definition, signals, inputs, files, order: key.order, scratch },
+        options.try,
+      );
       warnings.push(...trial.warnings);
       tried = trial.signals;
     }
@@ -94,7 +108,10 @@ export async function define(options: Addition): Promise<Defined> {
       ...(wasm && { wasm: await publish(wasm, options) }),
       zkey: await publish(zkey, options),
     };
-    return { definition: { ...body, ...(witness_only && { witness_only }), artifacts }, warnings, tried };
+    const notStored = inputs && (await whyNotStored(clientFor(options)));
+    if (notStored !== undefined) warnings.push(notStored);
+    const optional = { ...(witness_only && { witness_only }), ...(inputs && !notStored && { inputs }) };
+    return { definition: { ...body, ...optional, artifacts }, warnings, tried };
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
@@ -107,8 +124,7 @@ async function asRegistered(
 ): Promise<{ signals: Signal[]; warnings: string[] }> {
   const whole = withWholeLists(found);
   if (isDeepStrictEqual(whole, found)) return { signals: found, warnings: [] };
-  const lookup = clientFor(options).circuits.get(options.name).catch(ignoring("circuit-unknown"));
-  const circuit = await orProblem(`Circuit ${options.name} cannot be registered`, lookup);
+  const circuit = await clientFor(options).circuits.get(options.name).catch(ignoring("circuit-unknown"));
   const stored = (circuit?.source === "registered" && circuit.signals) || [];
   if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };
   // Release 0.1.0 did not recognise a list of buses inside a bus as an input.
@@ -119,14 +135,14 @@ async function asRegistered(
     signals: whole.map((one) => (unbound.includes(one) ? { name: one.name, count: one.count } : one)),
     warnings: unbound.map(
       ({ name }) =>
-        `${name} is a public input, but under this name the prover chooses it: add the circuit under a new name.`,
+        `${name} is a public input, but this registration lets the prover choose it. To fix that, register the circuit under a new name.`,
     ),
   };
 }
 
 /** Checks the definition as the cluster will, so that a mistake shows before a long proof or upload. */
 export function checked(name: string, body: unknown) {
-  const refused = (reason: string) => new Problem(`Circuit ${name} cannot be registered: ${reason}.`);
+  const refused = (reason: string) => new Problem(`${sentence(reason)}\n${name} was not registered.`);
   const { data, error } = circuitDefinition.safeParse(body);
   if (data === undefined) throw refused(`${error.issues[0]?.path.join(".")}: ${error.issues[0]?.message}`);
   const check = checkDefinition(data);
@@ -142,13 +158,13 @@ function verifyingKey(
   const given = readJson(file);
   const command = "`snarkjs zkey export verificationkey`";
   if (!Number.isInteger(given?.nPublic)) {
-    throw new Problem(`${file} is not a verifying key: create one with ${command}, or leave out --key.`);
+    throw new Problem(`${file} is not a verifying key. Create one with ${command}, or leave out --key.`);
   }
   // A curve has several names, so keys are compared by their points alone.
   const { curve, ...rest } = verifying_key;
   if (Object.entries(rest).every(([field, value]) => isDeepStrictEqual(given[field], value)))
     return { ...given, curve };
-  throw new Problem(`${file} is not the verifying key of ${zkey}: export it again with ${command}.`);
+  throw new Problem(`${file} is not the verifying key of ${zkey}. Export it again with ${command}.`);
 }
 
 async function publicSignals(
@@ -156,7 +172,7 @@ async function publicSignals(
   total: number,
   calculator: Calculator | undefined,
 ): Promise<readonly Signal[]> {
-  const { sym, unchecked, wasm, zkey, key } = options;
+  const { sym, unchecked, wasm } = options;
   if (options.public !== undefined) {
     const listed = listedSignals(options.public, total, calculator);
     // A calculator has confirmed the order already.
@@ -166,27 +182,33 @@ async function publicSignals(
   }
   if (unchecked || total === 0) return unnamedSignals(total);
   if (wasm === undefined) {
-    const choices = options.nativeWitness
-      ? ""
-      : "Give the witness calculator in --wasm, or add --native-witness if pools run your own calculator. With neither, every task brings its witness. ";
     throw new UsageProblem(
-      `${choices}Without --wasm, name the public inputs, like --public a,b[3]; --sym does not tell them from outputs. If all public signals are outputs, use --unchecked.`,
+      options.nativeWitness
+        ? "--native-witness needs a list of the public inputs, such as --public a,b[3], because a .sym file doesn't distinguish them from outputs. If all public signals are outputs, use --unchecked."
+        : "--wasm is missing. circom writes this file to NAME_js/NAME.wasm. To register a circuit without one, list its public inputs with --public a,b[3], and add --native-witness unless every task will supply a witness.",
     );
   }
   if (calculator === undefined)
-    throw new Problem(`${wasm} is of circom 1: name its public inputs in --public, or add --unchecked.`);
-  // circom writes `age.sym` beside the folder `age_js` with `age.wasm`.
-  const name = `${basename(isUrl(wasm) ? new URL(wasm).pathname : wasm, ".wasm")}.sym`;
-  const neighbours = [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey];
-  const file =
-    sym ??
-    neighbours
-      .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), name)))
-      .find(existsSync);
+    throw new Problem(
+      `${wasm} was compiled by circom 1, so list its public inputs with --public a,b[3]. If it has none, use --unchecked.`,
+    );
+  const file = symbolsOf(options);
   if (file !== undefined) return symbolSignals(file, total, calculator);
   throw new Problem(
-    `The names of the public signals are missing, so proofs could not be compared with the input of their task: give the file ${name}, which circom writes with \`--sym\`, in --sym. Or name the public inputs, like --public a,b[3]. If a prover may choose all public signals, add --unchecked.`,
+    `${symbolsName(wasm)} wasn't found, and Troika needs its signal names to check each proof against its task. Compile with \`circom --sym\`, pass the file's path with --sym, or list the public inputs with --public a,b[3]. If provers may choose all public signals, use --unchecked.`,
   );
+}
+
+function symbolsName(wasm: string): string {
+  return `${basename(isUrl(wasm) ? new URL(wasm).pathname : wasm, ".wasm")}.sym`;
+}
+
+/** Finds the wasm's `.sym` file. circom writes `age.sym` next to the directory `age_js`, which contains `age.wasm`. */
+function symbolsOf({ sym, wasm, key, zkey }: Addition): string | undefined {
+  if (sym !== undefined || wasm === undefined) return sym;
+  return [wasm, isUrl(wasm) ? undefined : dirname(resolve(wasm)), key, zkey]
+    .flatMap((path) => (path === undefined || isUrl(path) ? [] : join(dirname(path), symbolsName(wasm))))
+    .find(existsSync);
 }
 
 /** Keys are called `age.zkey`, `age_final.zkey` or `age.groth16.zkey`, and circom writes `age.sym`. */

@@ -10,7 +10,6 @@ import { ignoring } from "../../src/client/errors.ts";
 import type { Client } from "../../src/client/index.ts";
 import { isReservedName } from "../../src/proofs/index.ts";
 import { type CircuitDefinition, immutablePart, vkHash } from "../../src/proofs/registered/index.ts";
-import { orProblem } from "../connection/target.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { checked } from "./define.ts";
 import { requireStore, unpublished } from "./publish.ts";
@@ -22,7 +21,7 @@ export async function describeAll(
 ): Promise<Record<string, ReturnType<typeof unpublished>>> {
   const files: Record<string, ReturnType<typeof unpublished>> = {};
   for (const [name, path] of Object.entries(paths)) {
-    await orProblem(`${path} cannot be uploaded`, requireStore(client));
+    await requireStore(client);
     files[name] = unpublished(await openSource(path, tmpdir()));
   }
   return files;
@@ -37,29 +36,30 @@ async function askCluster(client: Client, definition: unknown): Promise<void> {
 
 /** @throws {Problem} for what the cluster would refuse */
 export async function dryRun(client: Client, name: string, body: unknown): Promise<RegisteredCircuit> {
-  const what = `Circuit ${name} cannot be registered`;
   const named = identifier.safeParse(name);
-  if (!named.success) throw new Problem(`${what}: its name ${named.error.issues[0]?.message}.`);
-  await orProblem(what, askCluster(client, body));
+  if (!named.success) throw new Problem(`The circuit's name ${named.error.issues[0]?.message}.`);
+  await askCluster(client, body);
   const { definition, check } = checked(name, body);
   const vk_hash = vkHash(definition);
-  const lookup = client.circuits.get(name).catch(ignoring("circuit-unknown"));
-  const known = await orProblem(what, lookup);
+  const known = await client.circuits.get(name).catch(ignoring("circuit-unknown"));
   // Only the cluster knows the hash of a file that is named by its id.
   const isComparable = Object.values(definition.artifacts).every(({ sha256 }) => sha256);
   const differs = (other: object): boolean =>
     isComparable && immutablePart(other as CircuitDefinition) !== immutablePart(definition);
-  if (
-    isReservedName(name) ||
-    (known &&
-      (known.source === "built-in" ||
-        known.system === undefined ||
-        known.vk_hash !== vk_hash ||
-        differs(known)))
-  )
-    throw new Problem(`${what}: its name is taken, so choose another.`);
+  if (known?.source === "built-in" || isReservedName(name))
+    throw new Problem(
+      `"${name}" is ${known ? "a built-in circuit" : "a reserved name"}. Choose another name, such as ${name}-v1.`,
+    );
+  if (known && (known.system === undefined || known.vk_hash !== vk_hash || differs(known)))
+    throw new Problem(
+      `${name} already exists with a different ${known.vk_hash === vk_hash ? "definition" : "key"}. Use a new name.`,
+    );
   const taken =
-    known && !isComparable ? [`${name} exists with this key, so its files must be the same too.`] : [];
+    known && !isComparable
+      ? [
+          `${name} already exists with this key, so registering it succeeds only if its files are unchanged too.`,
+        ]
+      : [];
   const findings = { binds: [...check.binds], warnings: [...check.warnings, ...taken] };
   return { source: "registered", name, vk_hash, ...definition, ...findings } as RegisteredCircuit;
 }

@@ -26,7 +26,7 @@ export interface GnarkAddition {
 
 const DEFAULT_HASH =
   "The key has commitments, and only proofs with gnark's default hash for them will verify. A prover for Solidity " +
-  "(WithProverTargetSolidityVerifier) uses another: add its circuit with --commitment-hash keccak256.";
+  "(WithProverTargetSolidityVerifier) uses a different hash, so register its circuit with --commitment-hash keccak256.";
 
 export async function defineGnark(options: GnarkAddition): Promise<Defined> {
   const { name, gnark: file, commitmentHash: commitment_hash, setup } = options;
@@ -36,7 +36,7 @@ export async function defineGnark(options: GnarkAddition): Promise<Defined> {
     verifying_key = keyIn(bytes);
   } catch (error) {
     if (!(error instanceof Malformed)) throw error;
-    throw new Problem(`${file} is not a verifying key of gnark that Troika can read: ${error.message}.`);
+    throw new Problem(`${file} is not a gnark verifying key that Troika can read: ${error.message}.`);
   }
   const system = verifying_key.protocol as "groth16" | "gnark-plonk";
   const signals = withContext(publicSignals(options, Number(verifying_key.nPublic)), options);
@@ -75,18 +75,18 @@ function publicSignals(
 ): readonly Signal[] {
   if (list === undefined) {
     if (outputs !== "")
-      throw new UsageProblem("--outputs chooses among the names in --public, which is missing.");
+      throw new UsageProblem("--outputs needs --public, because it selects some of those names.");
     if (unchecked || total === 0) return unnamedSignals(total);
     throw new Problem(
-      `The key has ${total} public variables. Name them in the order of your Go struct, like --public Root,Path[3]. If a prover may choose all of them, add --unchecked.`,
+      `The key has ${total} public variables. List them in the order of your Go struct, as in --public Root,Path[3]. If a prover may choose all of them, add --unchecked.`,
     );
   }
   const named = listedSignals(list, total, undefined).filter(({ from }) => from === "input");
   if (sizeOf(named) < total)
-    throw new Problem(`--public is "${list}", but the key has ${total} public variables: name all of them.`);
+    throw new Problem(`--public is "${list}", but the key has ${total} public variables. List all of them.`);
   const chosen = (outputs.match(/[^,\s]+/g) ?? []).map((text) => text.replace(/(?:\[\d+\])+$/, ""));
   const unknown = chosen.find((output) => !named.some(({ name }) => name === output));
-  if (unknown !== undefined) throw new Problem(`--outputs has ${unknown}, which is not in --public.`);
+  if (unknown !== undefined) throw new Problem(`--outputs lists ${unknown}, which is not in --public.`);
   return named.map(({ name, count }) =>
     chosen.includes(name) ? { name, count } : { name, count, from: "input" },
   );

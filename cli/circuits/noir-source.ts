@@ -19,7 +19,7 @@ export async function openNoirSource(given: string, scratch: string): Promise<So
   if (data === undefined) return source;
   if (isUrl(given))
     throw new Problem(
-      `${given} has the whole output of noir_wasm, which pools cannot read. Serve only its field "program", or give the file's path.`,
+      `${given} contains the entire output of noir_wasm, which pools cannot read. Serve only its "program" field, or pass a local file.`,
     );
   const path = join(scratch, "program.json");
   await reading(given, () => writeFile(path, JSON.stringify(data.program)));

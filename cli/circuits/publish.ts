@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { addresses } from "../../process/addresses.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { requireRunning, runningAt } from "../connection/running.ts";
 import { clientFor, currentToken, explained, type Target, urlOf } from "../connection/target.ts";
@@ -46,17 +47,21 @@ export async function publish(
   return { ...file, ...(await extensionField(clientFor(target), name)) };
 }
 
+/** Returns the target's cluster if `troika start` runs it. */
+export function localClusterOf(target: Target): ReturnType<typeof runningAt> {
+  const address = urlOf(target);
+  const stateRoot = stateRootOf(target);
+  return address === undefined
+    ? requireRunning(stateRoot, target.replicas)
+    : runningAt(stateRoot, addresses("The address", address));
+}
+
 async function place(
   { given, path, sha256, bytes }: Source,
   target: Target & { readonly dryRun?: boolean },
 ): Promise<Published> {
   if (isUrl(given)) return { url: given, sha256, bytes };
-  const address = urlOf(target);
-  const stateRoot = stateRootOf(target);
-  const local =
-    address === undefined
-      ? requireRunning(stateRoot, target.replicas)
-      : runningAt(stateRoot, addresses("The address", address));
+  const local = localClusterOf(target);
   // Older pools download without their token, so a local cluster with tokens serves a copy to everyone on this machine.
   if (local === undefined || currentToken() === undefined) {
     const client = clientFor(target);
@@ -66,9 +71,10 @@ async function place(
       return { ...file, ...(local && { url: `${local.router_url}/api/v1/files/${file.file_id}` }) };
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      const failure = `${given} cannot be uploaded: ${explained(error)}.`;
-      if (!NO_STORE.includes(error.code)) throw new Problem(failure);
-      if (local === undefined) throw new Problem(`${failure} Or put the file on a server, and give its URL.`);
+      const failure = sentence(explained(error));
+      if (!NO_STORE.includes(error.code)) throw new Problem(`${failure}\n${given} was not uploaded.`);
+      if (local === undefined)
+        throw new Problem(`${failure} Alternatively, put ${given} on a web server and pass its URL.`);
     }
   }
   if (target.dryRun) return unpublished({ sha256, bytes });

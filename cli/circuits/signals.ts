@@ -41,7 +41,7 @@ export function listedSignals(
   const inputs = (list.match(/[^,\s]+/g) ?? []).map((text) => {
     const [, name, sizes] = DECLARATION.exec(text) ?? [];
     if (name === undefined)
-      throw new UsageProblem(`--public has "${text}", but it takes names like a,b[3],m[2][2].`);
+      throw new UsageProblem(`"${text}" is not a signal name. --public takes names like a,b[3],m[2][2].`);
     const place = locate?.(name);
     const count =
       sizes?.match(/\d+/g)?.reduce((product, size) => product * Number(size), 1) ?? place?.count ?? 1;
@@ -53,7 +53,7 @@ export function listedSignals(
   if (mistakes.length > 0) throw wrong(mistakes.join("; "));
   if (inputs.length === 0)
     throw wrong("it must name an input. If the circuit has no public inputs, use --unchecked");
-  if (new Set(inputs.map(({ name }) => name)).size < inputs.length) throw wrong("it has a name twice");
+  if (new Set(inputs.map(({ name }) => name)).size < inputs.length) throw wrong("it lists a name twice");
   const ordered = inputs.toSorted((a, b) => (a.index ?? 0) - (b.index ?? 0));
   if (ordered.some((input, i) => input !== inputs[i])) {
     throw wrong(`the circuit declares them in the order ${ordered.map(({ name }) => name).join(", ")}`);
@@ -62,7 +62,9 @@ export function listedSignals(
   let end = total;
   for (const { name, count, index = end - count } of inputs.toReversed()) {
     if (index !== end - count) {
-      throw wrong(`either a public input after ${name} is missing, or it is a list: ${name}[${end - index}]`);
+      throw wrong(
+        `either a public input after ${name} is missing, or it is an array: ${name}[${end - index}]`,
+      );
     }
     end = index;
   }
@@ -86,7 +88,7 @@ async function* linesOf(file: string): AsyncGenerator<string> {
  * Lines are `label,witness,component,name`, and the outputs and inputs of the main component come first. Only these are read,
  * because a file can have hundreds of megabytes. Witness 0 is the constant 1, and the public signals follow it.
  */
-async function readSymbols(file: string, total: number, input_size: number) {
+export async function readSymbols(file: string, total: number, input_size: number) {
   const public_names = new Map<number, string>();
   const others = new Map<string, number>();
   let left = total + input_size;
@@ -111,10 +113,10 @@ export async function symbolSignals(
   const { public_names, others } = await reading(file, () => readSymbols(file, total, input_size));
   const stale = (reason: string) =>
     new Problem(
-      `${file} does not belong to the wasm: ${reason}. Compile both again, or name the public inputs in --public.`,
+      `${file} doesn't match the wasm: ${reason}. Recompile with \`circom --wasm --sym\`, or list the public inputs with --public.`,
     );
   if (public_names.size < total)
-    throw stale(`it names ${public_names.size} public signals instead of ${total}`);
+    throw stale(`it lists ${public_names.size} public signals instead of ${total}`);
   const locate = calculator.locator(total);
   const signals: Signal[] = [];
   for (let index = 0; index < total; ) {
@@ -124,7 +126,7 @@ export async function symbolSignals(
     const place = locate(name);
     if (place === undefined && signals.at(-1)?.from === "input") throw stale(`the wasm has no input ${name}`);
     if (place !== undefined && (place.index !== index || count !== (place.count ?? count))) {
-      throw stale(`there the input ${name} has another place or length`);
+      throw stale(`the input ${name} has a different position or length in the wasm`);
     }
     signals.push({ name, count, ...(place && { from: "input" }) });
     index += count;
@@ -135,12 +137,12 @@ export async function symbolSignals(
     const place = locate(name);
     if (place === undefined) break;
     // Locating a circuit's only input runs the circuit, and then an output may be a copy of that input.
-    if (place.index !== undefined && input_size > 1) throw stale(`there the input ${name} is public`);
+    if (place.index !== undefined && input_size > 1) throw stale(`the input ${name} is public in the wasm`);
     named += count;
   }
   // Someone may have written a file with only the public signals.
   if (others.size > 0 && named !== input_size)
-    throw stale(`it names ${named} of the ${input_size} input values`);
+    throw stale(`it lists ${named} of the ${input_size} input values`);
   return signals;
 }
 
@@ -161,13 +163,13 @@ export async function assertOrder(listed: readonly Signal[], file: string, is_gi
   const unknown = inputs.find((input) => !actual.some((name) => isPart(name, input)));
   if (unknown !== undefined && !is_given) return;
   if (unknown !== undefined)
-    throw new Problem(`--public names ${unknown}, which is no public signal in ${file}.`);
+    throw new Problem(`--public lists ${unknown}, which is not a public signal in ${file}.`);
   // The inputs follow the outputs, so every signal after the first listed one is an input.
   const first = actual.findIndex((name) => inputs.some((input) => isPart(name, input)));
   const right = Array.from(Map.groupBy(actual.slice(first), String), ([name, { length }]) =>
     length > 1 ? `${name}[${length}]` : name,
   );
   throw new Problem(
-    `--public does not have the order and lengths of ${file}. The template's declarations count, and not the list of the main component: --public ${right.join(",")}`,
+    `--public doesn't match the order and lengths in ${file}. The order follows the template's declarations, not the main component's list. Use --public ${right.join(",")}`,
   );
 }

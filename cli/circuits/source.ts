@@ -6,6 +6,8 @@ import { open, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { FILE_BYTES_MAX } from "../../src/api/constants.ts";
 import { reasonOf } from "../../src/client/errors.ts";
 import { BadFile } from "../../worker-sim/prover/binary-files.ts";
@@ -28,8 +30,9 @@ export async function reading<Content>(given: string, read: () => Promise<Conten
   try {
     return await read();
   } catch (error) {
+    if (error instanceof BadFile) throw new Problem(`${given} ${error.message}.`);
     throw new Problem(
-      `${given} ${error instanceof BadFile ? error.message : `cannot be read: ${reasonOf(error)}`}.`,
+      sentence(isUrl(given) ? `couldn't download ${given}: ${reasonOf(error)}` : describeError(error, given)),
     );
   }
 }
@@ -45,7 +48,8 @@ export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
     }
   }
   const response = await fetch(given);
-  if (!response.ok || response.body === null) throw new Error(`the server answered ${response.status}`);
+  if (!response.ok || response.body === null)
+    throw new Error(`the server responded with status ${response.status}`);
   yield* response.body;
 }
 
@@ -60,7 +64,7 @@ export function openSource(given: string, scratch: string): Promise<Source> {
           () => 0,
         )) > FILE_BYTES_MAX
       )
-        throw new BadFile(`is too large: a file can have at most ${FILE_BYTES_MAX} bytes`);
+        throw new BadFile(`is too large: the limit is ${FILE_BYTES_MAX} bytes`);
       const hash = createHash("sha256");
       let bytes = 0;
       async function* hashed(): AsyncGenerator<Uint8Array> {

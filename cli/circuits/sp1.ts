@@ -25,6 +25,8 @@ export async function checkGuests(definition: unknown, artifacts: NamedPaths = {
     if (!ELF_NAME.test(name)) continue;
     const header = await reading(path, () => headerOf(path));
     if (!header.toString("latin1").startsWith(MAGIC) || header.readUInt16LE(MACHINE.at) !== MACHINE.risc_v)
-      throw new Problem(`${path} is not an ELF file for RISC-V, as \`cargo prove build\` makes it.`);
+      throw new Problem(
+        `${path} is not a RISC-V ELF file. Pass the guest program that \`cargo prove build\` writes.`,
+      );
   }
 }

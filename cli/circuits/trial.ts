@@ -1,8 +1,11 @@
 /** `--try`: proves and verifies one input on this machine, with the steps of a real task. */
 
+import { join } from "node:path";
 import { readJson } from "../../process/files/read-json.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import { taskContext } from "../../src/proofs/context.ts";
+import type { ListedInput } from "../../src/proofs/input-list.ts";
 import {
   type CircuitDefinition,
   registeredVerifier,
@@ -12,9 +15,11 @@ import {
 import { elementNames, readSignals, rootOf, toElement } from "../../src/proofs/signal-input.ts";
 import { readWitness } from "../../worker-sim/prover/binary-files.ts";
 import type { CircuitFiles } from "../../worker-sim/prover/built-in-files.ts";
-import { ProverError } from "../../worker-sim/prover/prover-error.ts";
+import { estimateOf } from "../../worker-sim/prover/memory-estimate.ts";
+import { isUnsatisfiedKey, ProverError } from "../../worker-sim/prover/prover-error.ts";
 import { startThreads } from "../../worker-sim/prover/threads.ts";
 import { withProgress } from "../terminal/progress.ts";
+import { printCircuitLog } from "./print-log.ts";
 import { type Signal, sizeOf } from "./signals.ts";
 import { reading } from "./source.ts";
 import { registeredSubmission } from "./submission.ts";
@@ -23,12 +28,21 @@ export interface Candidate {
   readonly name: string;
   readonly definition: CircuitDefinition;
   readonly signals: readonly Signal[];
+  readonly inputs: readonly ListedInput[] | undefined;
   readonly files: CircuitFiles;
   /** The order of the scalar field. */
   readonly order: bigint;
+  /** A private directory, which the caller removes. */
+  readonly scratch: string;
 }
 
 const TASK_ID = "try";
+const MISMATCH =
+  "the wasm and zkey don't match, so they probably come from different builds. Recompile the circuit, and generate the zkey from the new .r1cs file";
+
+export function trialProblem(name: string, file: string, reason: string): Problem {
+  return new Problem(`${sentence(reason)}\n${name} was not registered, because --try ${file} failed.`);
+}
 
 export interface TriedSignal extends Signal {
   readonly values: readonly string[];
@@ -46,7 +60,7 @@ async function inputOfWitness(
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   if (/\.json$/i.test(file))
     throw new UsageProblem(
-      `Without --wasm, --try takes a witness: run your calculator on ${file}, and give the .wtns file that it writes.`,
+      `Without --wasm, --try needs a witness. Run your calculator on ${file}, and pass the .wtns file that it writes.`,
     );
   const { public_inputs } = await reading(file, () => readWitness(file, sizeOf(signals)));
   const inputs = withValues(signals, public_inputs).filter(({ from }) => from);
@@ -62,9 +76,8 @@ export async function tryCircuit(
   candidate: Candidate,
   file: string,
 ): Promise<{ readonly signals: readonly TriedSignal[]; readonly warnings: readonly string[] }> {
-  const { name, definition, signals, files } = candidate;
-  const failed = (reason: string) =>
-    new Problem(`${name} was not registered, because --try ${file} failed: ${reason}.`);
+  const { name, definition, signals, inputs, files } = candidate;
+  const failed = (reason: string) => trialProblem(name, file, reason);
   const witness = files.wasm === undefined ? file : undefined;
   const stated = witness === undefined ? undefined : await inputOfWitness(witness, signals);
   const submission = registeredSubmission(stated ? { input: stated } : Object(readJson(file)));
@@ -77,19 +90,33 @@ export async function tryCircuit(
   const { public_inputs, warnings = [] } = result.statement;
   const input = { ...submission.input, ...(receiver && { [receiver.name]: context }) };
   const expected = elementNames(signals).map((name, i) => ({ name, value: public_inputs[i] ?? null }));
+  // A pool reads these parts of the files before it accepts the circuit's tasks.
+  await reading("A file of the circuit", () => estimateOf(files, { rapidsnark: false, built_in: true }));
+  const logging = { log_file: join(candidate.scratch, "circuit.log"), original_wasm: true };
   const threads = startThreads(1);
   try {
     const proved = await withProgress(`Proving ${file}`, () =>
-      threads.run({ circuit: name, task_id: TASK_ID, input, files, expected, task_files: { witness } }),
+      threads.run({
+        circuit: name,
+        task_id: TASK_ID,
+        input,
+        inputs,
+        files,
+        expected,
+        ...logging,
+        task_files: { witness },
+      }),
     );
     if (proved.type !== "proved") throw new Error(`a thread answered ${proved.type}`);
     const verdict = registeredVerifier(definition)(result.statement, proved);
-    if (!verdict.valid) throw failed(`${verdict.reason}, so the wasm and the zkey are of different circuits`);
+    if (!verdict.valid) throw failed(witness === undefined ? MISMATCH : verdict.reason);
     return {
       signals: withValues(signals, proved.public_inputs),
       warnings: [...warnings, ...unlistedInputs(candidate, input, proved.public_inputs)],
     };
   } catch (error) {
+    printCircuitLog(logging.log_file);
+    if (witness === undefined && isUnsatisfiedKey(error, name)) throw failed(MISMATCH);
     throw error instanceof ProverError ? failed(error.message) : error;
   } finally {
     await threads.close();

@@ -13,8 +13,11 @@ import type {
 } from "../../src/api/circuits.ts";
 import { repairText } from "../../src/api/failing-worker.ts";
 import type { CircuitOverview } from "../../src/api/overview.ts";
+import { hasCode } from "../../src/client/errors.ts";
 import { pagesOf } from "../../src/client/pages.ts";
+import { declarationOf } from "../../src/proofs/input-list.ts";
 import { isVerified } from "../../src/proofs/systems/catalog.ts";
+import { FORGERY_RISK, NO_SETUP } from "../../src/proofs/systems/circom/setup-warning.ts";
 import { COMMITMENT_HASHES } from "../../src/proofs/systems/gnark/hashes.ts";
 import { TARGET_NAMES } from "../../src/proofs/systems/noir/format.ts";
 import type { Addition, Defined } from "../circuits/define.ts";
@@ -28,10 +31,11 @@ import {
   type SettingFlags,
   settingsOf,
 } from "../circuits/settings.ts";
+import { asProblem } from "../connection/errors.ts";
 import { required, type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, orProblem } from "../connection/target.ts";
+import { clientFor } from "../connection/target.ts";
 import { type NamedPaths, namedPath, uploadAll } from "../connection/transfers.ts";
-import { print, printJson, table } from "../terminal/output.ts";
+import { print, printJson, shellWord, table } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 import { roughly } from "../terminal/progress-bar.ts";
 
@@ -52,6 +56,7 @@ interface AddFlags
 
 /** A long list is cut to its last signals, because the inputs come last. */
 const SIGNALS_SHOWN_MAX = 20;
+const SETUP_ADVICE = `${FORGERY_RISK}. Record their origin with --setup TEXT.`;
 
 function origin({ name, equals, from }: NonNullable<RegisteredCircuit["signals"]>[number]): string {
   return equals === undefined ? `${name} (from the ${from ?? "prover"})` : `${name} (always ${equals})`;
@@ -81,11 +86,17 @@ function fieldsOf(circuit: CircuitAnswer): Readonly<Record<string, unknown>> {
   const artifacts = Object.entries(rest.artifacts ?? {}).map(
     ([name, { bytes, sha256, url }]) => `${name}: ${fileSize(bytes)}, sha256 ${sha256}, ${url}`,
   );
-  return { ...rest, source, signals: rest.signals?.map(origin), artifacts };
+  return {
+    ...rest,
+    source,
+    signals: rest.signals?.map(origin),
+    inputs: rest.inputs?.map(declarationOf),
+    artifacts,
+  };
 }
 
 async function show(name: string, flags: TargetFlags): Promise<void> {
-  const circuit = await orProblem(`Circuit ${name} cannot be shown`, clientFor(flags).circuits.get(name));
+  const circuit = await clientFor(flags).circuits.get(name, { inputs: true });
   if (flags.json) return printJson(circuit);
   const rows = Object.entries({ name, ...fieldsOf(circuit) }).flatMap(([field, values]) =>
     [values ?? []]
@@ -112,11 +123,11 @@ function triedLines(tried: Defined["tried"] = [], flags: AddFlags): readonly str
 function witnessAdvice({ name, witness_only }: RegisteredCircuit, flags: AddFlags): readonly string[] {
   if (witness_only)
     return [
-      "Every task must bring its witness. For pools to calculate it, add a circuit with --native-witness or --wasm.",
+      "Every task must supply its own witness. To have pools calculate it, register the circuit under a new name with --native-witness or --wasm.",
     ];
   if (!flags.nativeWitness) return [];
   const entry = JSON.stringify({ circuits: { [name]: { witness: [`./${name}`, "{input}", "{witness}"] } } });
-  return [`A pool proves ${name} only if its provers file names your calculator, like this: ${entry}`];
+  return [`A pool proves ${name} only if its provers file lists your calculator, like this: ${entry}`];
 }
 
 function describe(
@@ -152,7 +163,7 @@ function describe(
       : [`${remains} the prover's choice. This should be the number of outputs.`]),
     ...limitLines(before?.max_runtime_ms, circuit.max_runtime_ms, options.dryRun),
     ...witnessAdvice(circuit, options),
-    ...warnings.map((warning) => `Warning: ${warning}`),
+    ...warnings.map((warning) => `Warning: ${warning === NO_SETUP ? SETUP_ADVICE : warning}`),
     options.dryRun
       ? "This was a dry run: nothing was uploaded, and no name was taken."
       : `Submit a task with: ${commandLine("submit")} ${name} ${example}${circuit.witness_only ? " --file witness=witness.wtns" : ""}${options.sealedOnly ? " --seal age1…" : ""}`,
@@ -173,10 +184,10 @@ async function confirmed(question: string): Promise<boolean> {
 async function list(flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
   const items: CircuitView[] = [];
-  const read = (from: object) => orProblem("The circuits cannot be listed", client.circuits.list(from));
+  const read = (from: object) => client.circuits.list(from);
   for await (const page of pagesOf(read)) items.push(...page.items);
   if (flags.json) return printJson({ items });
-  const overview = await orProblem("The circuits' tasks cannot be counted", client.overview());
+  const overview = await client.overview();
   const loads = new Map(Object.entries(overview.circuits ?? {}));
   const rows = items.map((circuit) => [
     circuit.name,
@@ -193,11 +204,20 @@ async function list(flags: TargetFlags): Promise<void> {
 
 async function remove(name: string, flags: TargetFlags): Promise<void> {
   const client = clientFor(flags);
-  const question = `${name} will take no new tasks, and its name can never get another key. Remove it?`;
-  if (!(await confirmed(question))) throw new Problem(`${name} was not removed.`);
-  await orProblem(`Circuit ${name} cannot be removed`, client.circuits.retire(name));
+  const question = `${name} will stop accepting tasks, and you can't reuse its name for a different circuit. Retire it?`;
+  if (!(await confirmed(question))) throw new Problem(`${name} was not retired.`);
+  await client.circuits.retire(name);
   if (flags.json) return printJson({ name, retired: true });
-  console.log(`${name} takes no new tasks. Its open tasks are finished, and its name keeps its key.`);
+  console.log(
+    `Retired ${name}. Open tasks will still run. You can't reuse the name for a different circuit.`,
+  );
+}
+
+function adviceFor(argument: string): string {
+  const [, flag] = /\.(wasm|zkey|sym)$/.exec(argument) ?? [];
+  return flag === undefined
+    ? `If it is a JSON definition, write @${argument}.`
+    : `Write --${flag} ${argument}.`;
 }
 
 /**
@@ -207,36 +227,45 @@ async function remove(name: string, flags: TargetFlags): Promise<void> {
 function definerOf(name: string, argument: string | undefined, flags: AddFlags): () => Promise<Defined> {
   const { gnark, noir } = flags;
   if (gnark !== undefined) {
-    if (argument !== undefined) throw new UsageProblem(`Give either --gnark or "${argument}".`);
+    if (argument !== undefined) throw new UsageProblem(`Use either --gnark or "${argument}", not both.`);
     return async () => (await import("../circuits/gnark.ts")).defineGnark({ ...flags, name, gnark });
   }
   if ((flags.commitmentHash ?? flags.outputs) !== undefined)
-    throw new UsageProblem("--commitment-hash and --outputs go with --gnark.");
+    throw new UsageProblem("--commitment-hash and --outputs require --gnark.");
   if (noir !== undefined) {
-    if (argument !== undefined) throw new UsageProblem(`Give either --noir or "${argument}".`);
+    if (argument !== undefined) throw new UsageProblem(`Use either --noir or "${argument}", not both.`);
     return async () => (await import("../circuits/define-noir.ts")).defineNoir({ ...flags, name, noir });
   }
-  if ((flags.target ?? flags.crs) !== undefined) throw new UsageProblem("--target and --crs go with --noir.");
+  if ((flags.target ?? flags.crs) !== undefined) throw new UsageProblem("--target and --crs require --noir.");
   if (flags.external) {
-    if (argument !== undefined) throw new UsageProblem(`Give either --external or "${argument}".`);
+    if (argument !== undefined) throw new UsageProblem(`Use either --external or "${argument}", not both.`);
     return async () => ({ definition: { system: "external", setup: flags.setup }, warnings: [] });
   }
   if (argument !== undefined && (flags.try ?? flags.public) !== undefined) {
-    throw new UsageProblem(`--try and --public go with --wasm and --zkey, not with "${argument}".`);
+    throw new UsageProblem(`--try and --public work only with --wasm and --zkey, not with "${argument}".`);
   }
   if (argument !== undefined && flags.nativeWitness)
-    throw new UsageProblem(`Give either --native-witness or "${argument}".`);
+    throw new UsageProblem(`Use either --native-witness or "${argument}", not both.`);
   if (argument?.startsWith("@"))
     return async () => ({ definition: readJson(argument.slice(1)), warnings: [] });
-  if (argument !== undefined) throw new UsageProblem(`There is an unexpected argument "${argument}".`);
+  if (argument !== undefined)
+    throw new UsageProblem(`Unexpected argument "${argument}". ${adviceFor(argument)}`);
   const zkey = required(flags.zkey, "flag --zkey with the URL or file of the proving key");
   return async () => (await import("../circuits/define.ts")).define({ ...flags, name, zkey });
+}
+
+/** On a local cluster, a name is usually taken because the developer has recompiled the circuit. */
+function reuseAdvice(name: string, { wasm, zkey }: AddFlags): string {
+  const erase = `If you no longer need this local cluster's data, restart it with \`${commandLine("start --fresh")}\` to reuse the name`;
+  if (wasm === undefined || zkey === undefined || URL.canParse(zkey)) return erase;
+  return `${erase}. To reload every new build automatically, use \`${commandLine("start --watch")} ${shellWord(`${name}=${zkey}`)}\``;
 }
 
 export async function register(name: string, argument: string | undefined, options: AddFlags): Promise<void> {
   const define = definerOf(name, argument, options);
   const client = clientFor(options);
   const { describeAll, dryRun } = await import("../circuits/dry-run.ts");
+  const { localClusterOf } = await import("../circuits/publish.ts");
   const { definition, warnings, tried } = await define();
   await (await import("../circuits/sp1.ts")).checkGuests(definition, options.artifact);
   const artifacts = options.artifact && {
@@ -245,7 +274,7 @@ export async function register(name: string, argument: string | undefined, optio
       ? describeAll(client, options.artifact)
       : withExtensions(client, options.artifact, await uploadAll(client, options.artifact)))),
   };
-  const before = await orProblem(`Circuit ${name} cannot be registered`, registeredAs(client, name));
+  const before = await registeredAs(client, name);
   const more = {
     // A definition file replaces everything.
     ...settingsOf(options, argument === undefined ? before : undefined),
@@ -255,7 +284,10 @@ export async function register(name: string, argument: string | undefined, optio
   const body = Object.keys(more).length > 0 ? { ...(definition as CircuitDefinition), ...more } : definition;
   const circuit = options.dryRun
     ? await dryRun(client, name, body)
-    : await orProblem(`Circuit ${name} cannot be registered`, client.circuits.put(name, body));
+    : await client.circuits.put(name, body).catch((error: unknown) => {
+        if (!(before && hasCode(error, "circuit-exists") && localClusterOf(options))) throw error;
+        throw asProblem(error, reuseAdvice(name, options));
+      });
   if (circuit.source !== "registered") return;
   const registered = { ...circuit, warnings: [...(circuit.warnings ?? []), ...warnings] };
   if (options.json) return printJson({ ...registered, tried });
@@ -269,13 +301,12 @@ function pauseCommand(parent: Command, verb: "pause" | "resume", description: st
     .description(description)
     .argument("<name>", "name of the circuit")
     .action(async (name: string, flags: TargetFlags) => {
-      const { paused } = await orProblem(
-        `Circuit ${name} cannot be ${verb}d`,
-        clientFor(flags).circuits[verb](name),
-      );
+      const { paused } = await clientFor(flags).circuits[verb](name);
       if (flags.json) return printJson({ name, paused });
       console.log(
-        paused ? `${name} is paused: running tasks are finished, the others wait.` : `${name} is resumed.`,
+        paused
+          ? `${name} is paused. Running tasks will finish, and the others will wait.`
+          : `${name} is resumed.`,
       );
     });
 }
@@ -283,7 +314,7 @@ function pauseCommand(parent: Command, verb: "pause" | "resume", description: st
 export function circuitsCommand(command: Command): void {
   withTarget(command).action(list);
   withTarget(command.command("show"))
-    .description("show a circuit's signals, files and warnings; --json also includes its key")
+    .description("show a circuit's signals, inputs, files and warnings; --json also includes its key")
     .argument("<name>", "name of the circuit")
     .action(show);
   withTarget(command.command("add"))

@@ -1,7 +1,7 @@
 /** `pool --try`: runs one entry of the provers file as the pool would, with a given input or that of a task, and shows what it does. It changes no task. */
 import { randomUUID } from "node:crypto";
-import { lstatSync, statSync } from "node:fs";
-import { constants, copyFile, mkdtemp, readFile, rm, stat } from "node:fs/promises";
+import { existsSync, lstatSync, statSync } from "node:fs";
+import { constants, copyFile, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -38,15 +38,15 @@ import { openStorage } from "../../worker-sim/pool/storage.ts";
 import { createProver, type Proved } from "../../worker-sim/prover/prover.ts";
 import type { Measured } from "../../worker-sim/prover/prover-error.ts";
 import { ProverError } from "../../worker-sim/prover/prover-error.ts";
-import { filesOf, registeredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
-import { OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
+import { filesOf, inputOf, registeredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
+import { INPUTS_FOLDER, OUTPUT_FILE } from "../../worker-sim/prover/task-files.ts";
 import type { ProofJob } from "../../worker-sim/prover/witness.ts";
 import { openEnvelope } from "../../worker-sim/sealed/envelope.ts";
 import { poolIdentities } from "../../worker-sim/sealed/unsealing.ts";
 import { withExtensions } from "../circuits/extensions.ts";
 import { readInput } from "../circuits/input.ts";
+import { printCircuitLog } from "../circuits/print-log.ts";
 import { registeredSubmission } from "../circuits/submission.ts";
-import { orProblem } from "../connection/target.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 import { checkArgument } from "../submit/bare-input.ts";
 import { storedJob } from "../tasks/stored-task.ts";
@@ -71,9 +71,9 @@ const TASK_ID = /^[0-9a-f]{8}(?:-[0-9a-f-]{27}|(?:…|\.\.\.)[0-9a-f]+)$/i;
 const SILENCE_MS = 2_000;
 
 const EFFECTS = {
-  task: "A task would spend an attempt",
-  machine: "This counts as a fault of the machine, so a task would spend no attempt",
-  transient: "This counts as transient, so a task would spend no attempt",
+  task: "In a pool, this would count toward max_attempts",
+  machine: "A pool would blame its machine, so this wouldn't count toward max_attempts",
+  transient: "A pool would treat this as temporary, so it wouldn't count toward max_attempts",
 };
 
 async function loadSp1Verifier(): Promise<void> {
@@ -96,7 +96,8 @@ function definitionOf(view: View): CircuitDefinition {
     ...stored
   } = view;
   const parsed = circuitDefinition.safeParse(stored);
-  if (!parsed.success) throw new Problem(`This version cannot read the definition of ${name}.`);
+  if (!parsed.success)
+    throw new Problem(`This CLI can't read the definition of ${name}. Upgrade it to the cluster's version.`);
   return parsed.data;
 }
 
@@ -108,12 +109,12 @@ async function newTask(client: Client, view: View, trial: Trial) {
   const submission = registeredSubmission(given);
   if (["files", "after", "sealed"].some((field) => field in submission))
     throw new UsageProblem(
-      "--try takes no files, after or sealed in its input. Give each file as --file name=path.",
+      "The input for --try can't contain files, after or sealed. Pass each file with --file name=path.",
     );
   const task_id = randomUUID();
   const context = taskContext(name, vk_hash, task_id);
   const result = statementOf(definitionOf(view), { ...submission, context });
-  if (!result.ok) throw new Problem(`The cluster would refuse this task: ${result.field} ${result.detail}.`);
+  if (!result.ok) throw new Problem(`The cluster would reject this task: ${result.field} ${result.detail}.`);
   const { statement } = result;
   const local = Object.entries(trial.files).map(
     ([name, url]) => [name, { url, sha256: LOCAL, bytes: statSync(url).size }] as const,
@@ -145,7 +146,7 @@ async function existingTask(client: Client, view: View, task_id: string, identit
   const identities = await poolIdentities(identity_file);
   if (!identities.has(job.sealed.recipient))
     throw new Problem(
-      `The task is sealed: give the file with the key of ${job.sealed.recipient} in --identity.`,
+      `The task is sealed. Pass the secret key for ${job.sealed.recipient} with --identity FILE.`,
     );
   const opened = await openEnvelope(job, job.sealed, identities).catch((error: unknown) => {
     throw error instanceof ProverError ? failureProblem(error) : error;
@@ -154,8 +155,8 @@ async function existingTask(client: Client, view: View, task_id: string, identit
 }
 
 function failureProblem(error: ProverError): Problem {
-  const effect = error.retryable ? EFFECTS[error.fault] : "A task would fail at once";
-  return new Problem(`The attempt failed as ${error.code}. ${effect}.\n${withoutControls(error.message)}`);
+  const effect = error.retryable ? EFFECTS[error.fault] : "In a pool, this would fail the task permanently";
+  return new Problem(`${error.code}: ${withoutControls(error.message)}\n${effect}.`);
 }
 
 /** Returns the function that says why the cluster would refuse a proof, or undefined if the cluster verifies nothing. */
@@ -178,9 +179,7 @@ function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
     // Only routers have the verifier for Noir.
     const check = { circuit: name, proof, public_inputs: [...public_inputs] };
     const difference = signalDifference(definition.signals, statement.public_inputs, public_inputs);
-    return (
-      difference ?? (await orProblem("The proof cannot be verified", client.circuits.verify(check))).reason
-    );
+    return difference ?? (await client.circuits.verify(check)).reason;
   }
   return isVerified(definition.system) ? refusalOf : undefined;
 }
@@ -208,7 +207,7 @@ function watchForSilence(directory: string, done: string | undefined): () => voi
     if (!is_written) return;
     clearInterval(timer);
     warn(
-      `The program has written to its result, but has not answered yet. When the proof is done, it must print ${answer}, and flush stdout.`,
+      `The program has written to its result, but has not responded yet. When the proof is done, it must print ${answer}, and flush stdout.`,
     );
   }, 500);
   return () => clearInterval(timer);
@@ -219,6 +218,15 @@ function report(began_ms: number, { peak_memory_bytes }: Measured = {}): void {
   console.log(`\nTime: ${((performance.now() - began_ms) / 1_000).toFixed(1)} s.${memory}`);
 }
 
+/** Saves a task's input in the form that snarkjs and other tools read. Its files are already in the directory. */
+async function saveInput(input: object, directory: string): Promise<void> {
+  const [path, files] = [join(directory, "task-input.json"), join(directory, INPUTS_FOLDER)];
+  await writeFile(path, `${writeExactJson(input)}\n`, { mode: 0o600 });
+  console.log(`The task's input is saved in ${path}`);
+  if (existsSync(files)) console.log(`Its files are in ${files}`);
+  console.log("That directory contains private values, so delete it when you are done.");
+}
+
 /** @throws {Problem} unless the cluster would accept the result */
 export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<void> {
   const configuration = readPoolConfiguration(env);
@@ -227,11 +235,12 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const { subject } = trial;
   const is_task = TASK_ID.test(subject) && !provers?.names.includes(subject);
   if (is_task && (trial.input !== undefined || Object.keys(trial.files).length > 0))
-    throw new UsageProblem("--try with a task takes no input and no --file: it uses those of the task.");
-  if (!is_task && provers === undefined) throw new UsageProblem("--try needs --provers-file.");
-  const task = is_task
-    ? await orProblem(`Task ${subject} cannot be read`, client.tasks.get(await wholeId(client, subject)))
-    : undefined;
+    throw new UsageProblem("--try TASK_ID takes no input or --file, because it uses the task's own.");
+  if (!is_task && provers === undefined)
+    throw new UsageProblem(
+      "--try needs --provers-file to test a circuit's command. To rerun a task, pass its full ID instead.",
+    );
+  const task = is_task ? await client.tasks.get(await wholeId(client, subject)) : undefined;
   const name = task?.circuit ?? subject;
   const entry_name = entryFor(provers?.names ?? [], name) ?? "";
   const group = provers?.groups.find(({ commands }) => Object.hasOwn(commands, entry_name));
@@ -239,8 +248,9 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const entry = provers?.witnesses.get(entry_name);
   if (!is_task && entry_name === "")
     throw new Problem(`${env.PROVERS_FILE} has no entry ${name} in "circuits".`);
-  const view = await orProblem("The circuit cannot be read", client.circuits.get(name));
-  if (view.source !== "registered") throw new Problem(`${name} is a built-in circuit.`);
+  const view = await client.circuits.get(name, { inputs: true });
+  if (view.source !== "registered")
+    throw new Problem(`${name} is a built-in circuit, and --try works only with registered ones.`);
   const { job, statement } =
     task === undefined
       ? await newTask(client, view, trial)
@@ -248,7 +258,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const refusalOf = judgeOf(client, view, statement);
   const circuit = registeredCircuit.parse(view);
   if (entry_name === "" && !isProvedByPool(circuit.system, circuit.artifacts, circuit.witness_only))
-    throw new Problem(`The task needs a command: give --provers-file with an entry for ${name}.`);
+    throw new Problem(`${name} needs a prover command. Pass --provers-file with an entry for it.`);
 
   const log = (text: string) => warn(text);
   const { cache } = await openStorage(
@@ -258,11 +268,17 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   );
   const directory = await mkdtemp(join(tmpdir(), "troika-try-"));
   const { rapidsnark: program, groth16_prover, proof_cores: cores } = configuration;
+  // The cache removes this directory even after a crash, so a sealed task's values don't stay on disk.
+  const logFile = join(cache.scratch, "circuit.log");
+  const savesInput = task !== undefined && task.sealed_to === undefined;
   const threads = createProver({
+    logFile,
+    // A trial fails no task, so one attempt is enough for a diagnosis. It needs hashes, which local files lack.
+    ...(task && { confirmsWrongWitness: async () => true }),
     threads: 1,
     cores,
     circuits: [],
-    cache,
+    cache: savesInput ? forTrial(cache, directory) : cache,
     rapidsnark:
       program === undefined ? undefined : { program, scratch: cache.scratch, env: withoutSecrets(env) },
     built_in: { off: groth16_prover === "snarkjs" },
@@ -298,15 +314,19 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   try {
     prover.add(circuit);
     const [problem] = await prover.findProblems();
-    if (problem !== undefined) throw new Problem(`A pool would take no tasks of ${name}: ${problem.reason}`);
+    if (problem !== undefined)
+      throw new Problem(`A pool wouldn't accept tasks for ${name}: ${problem.reason}`);
     await withProgress(`Fetching the files of ${name}`, () => filesOf(circuit, cache));
     if (command?.gpus !== undefined)
-      console.log(`This waits for GPU ${command.gpus[0]} if a pool of this machine uses it.`);
+      console.log(`This waits for GPU ${command.gpus[0]} if a pool on this machine is using it.`);
     process.on("SIGINT", interrupt);
-    const proved = await prover.prove(job, { signal: interrupted.signal }).finally(() => stopWatching());
+    const proved = await prover.prove(job, { signal: interrupted.signal }).finally(() => {
+      stopWatching();
+      printCircuitLog(logFile);
+    });
     report(began_ms ?? performance.now() - proved.duration_ms, proved.measured);
     const refusal = await refusalOf?.(proved);
-    if (refusal !== undefined) throw new Problem(`The cluster would refuse the proof: ${refusal}.`);
+    if (refusal !== undefined) throw new Problem(`The cluster would reject the proof: ${refusal}.`);
     const checked = command?.check === undefined ? "Nothing has verified it" : "It has passed its check";
     console.log(refusalOf ? "The proof is valid." : `The result is ${proved.output}. ${checked}.`);
   } catch (error) {
@@ -317,7 +337,8 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   } finally {
     for (const part of [prover, threads, cache]) await part.close();
     process.off("SIGINT", interrupt);
-    if (began_ms === undefined) await rm(directory, { recursive: true, force: true });
-    else console.log(`The directory is kept: ${directory}`);
+    if (savesInput) await saveInput(inputOf(circuit, job), directory);
+    if (began_ms !== undefined) console.log(`The directory is kept: ${directory}`);
+    else if (!savesInput) await rm(directory, { recursive: true, force: true });
   }
 }

@@ -7,7 +7,7 @@ import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
-import { errorWithCause } from "../tasks/task-error.ts";
+import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
 import { relativesOf, relativesReader, treeRows } from "../tasks/task-tree.ts";
 import { linesOf, printJson, table } from "../terminal/output.ts";
@@ -107,6 +107,8 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
       ),
     ]),
   );
+  const hint = await reproduceHint(client, task, flags);
+  if (hint !== "") console.log(hint);
 }
 
 async function showTasks(flags: TasksFlags): Promise<void> {

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import { endedStatuses } from "../../src/api/constants.ts";
 import { headline } from "../../src/api/headline.ts";
 import type { TaskAnswer } from "../../src/api/tasks.ts";
@@ -14,7 +15,7 @@ import { clientFor, explained, type Target } from "../connection/target.ts";
 import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
-import { errorWithCause } from "../tasks/task-error.ts";
+import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
 import { TASK_ARGUMENT, titleOf, wholeId } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
@@ -131,7 +132,10 @@ async function conclude(client: Client, task: TaskAnswer, options: WatchOptions)
   if (status !== "completed") {
     const error = await errorWithCause(client, task);
     const reason = error === undefined ? "" : `: ${linesOf(error).join("\n  ")}`;
-    throw new Problem(`Task ${titleOf(task)} ${status === "cancelled" ? "was canceled" : status}${reason}.`);
+    throw new Problem(
+      sentence(`Task ${titleOf(task)} ${status === "cancelled" ? "was canceled" : status}${reason}`) +
+        (await reproduceHint(client, task, options)),
+    );
   }
   const saved = out === undefined ? undefined : await saveOrExplain(client, task, out, options);
   if (json) return;

@@ -1,6 +1,10 @@
 /** The error of a task, as the commands show it. */
+import { commandLine } from "../../process/installation.ts";
+import { hasFailedAttempt, REPRODUCE_ROLE, reproduceArguments } from "../../src/api/reproduce.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
+import type { Target } from "../connection/target.ts";
+import { shellWord } from "../terminal/output.ts";
 
 /** Adds the error of the ancestor that has failed first, because `parent-failed` alone does not say what to repair. */
 export async function errorWithCause(
@@ -15,4 +19,17 @@ export async function errorWithCause(
   });
   if (cause?.error === undefined) return error;
   return `${error}\n${cause.name === undefined ? "Its error" : `The error of ${cause.name}`}: ${cause.error}`;
+}
+
+/** Returns a new paragraph with the command that reproduces the task's failure, or "" if there is none. */
+export async function reproduceHint(client: Client, task: TaskView, target: Target): Promise<string> {
+  if (!hasFailedAttempt(task)) return "";
+  // The task's own error matters more than this hint, so a failed lookup must not replace it.
+  const circuit = await client.circuits.get(task.circuit, { retry_for_ms: 0 }).catch(() => undefined);
+  const words = reproduceArguments(task, circuit);
+  if (words === undefined) return "";
+  const cluster = (["url", "state", "replicas"] as const).flatMap((flag) =>
+    target[flag] === undefined ? [] : `--${flag} ${shellWord(String(target[flag]))}`,
+  );
+  return `\nTo reproduce the failure on this machine, run \`${[commandLine(words), ...cluster].join(" ")}\`. ${REPRODUCE_ROLE}`;
 }

@@ -1,5 +1,6 @@
 /** What an open task waits for, as a code and as a sentence. The command line and the dashboard print the sentence. */
 import * as z from "zod";
+import { factsOf } from "../proofs/systems/catalog.ts";
 import { type TaskSummary, WAITS, type Wait } from "../state-machine/views.ts";
 import { time } from "./fields.ts";
 import { validText } from "./valid-text.ts";
@@ -35,7 +36,7 @@ export const waiting = z
   .meta({ id: "Waiting" });
 export type Waiting = z.output<typeof waiting>;
 
-type Task = Pick<TaskSummary, "circuit" | "requires" | "sealed_to" | "worker_id">;
+type Task = Pick<TaskSummary, "circuit" | "requires" | "sealed_to" | "worker_id" | "circuit_type" | "error">;
 
 const NAMED_PARENTS_MAX = 5;
 
@@ -75,8 +76,32 @@ const FAULTS = { machine: "a problem with that machine", transient: "a temporary
 
 function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>): string {
   return excused
-    ? `The last attempt failed on ${worker_id}. Other tasks are failing too, so it doesn't count toward max_attempts. Check the prover and its machine.`
+    ? `The last attempt failed on ${worker_id}. Other tasks are failing too, so it doesn't count toward max_attempts.`
     : `The last attempt failed on ${worker_id} because of ${FAULTS[cause]}, so it doesn't count toward max_attempts.`;
+}
+
+/** A task that waits for one of these may be doing so because its last attempt failed. */
+const AFTER_FAILURE: readonly Wait["for"][] = ["retry", "other-worker", "paused-worker", "turn"];
+
+function failureSentences(
+  { circuit, circuit_type, error = "" }: Task,
+  { fault, for: cause }: Wait,
+): readonly string[] {
+  const [code] = error.split(":");
+  // A pool reports this as a fault of its machine only so that the attempt doesn't count.
+  if (fault && code === "input-unconfirmed")
+    return [
+      `${fault.worker_id} found a problem with the input or the circuit's files, which another attempt has to confirm.`,
+    ];
+  const sentences = fault ? [faultSentence(fault)] : [];
+  const gotNoProof = (code === "no-proof" || code === "proof-invalid") && AFTER_FAILURE.includes(cause);
+  const isUnexplained = fault ? fault.excused : gotNoProof;
+  if (isUnexplained && factsOf(circuit_type)?.input === "signals")
+    sentences.push(
+      `The cause could be a wrong witness, a faulty prover or machine, or the registered files: check that the witness calculator and proving key of ${circuit} come from the same build.`,
+    );
+  else if (fault?.excused) sentences.push("Check the prover and its machine.");
+  return sentences;
 }
 
 function interruptionSentence(count: number): string {
@@ -86,7 +111,7 @@ function interruptionSentence(count: number): string {
 export function renderWaiting(task: Task, wait: Wait): Waiting {
   const { until, fault, interruptions, note } = wait;
   const sentences = [
-    fault && faultSentence(fault),
+    ...failureSentences(task, wait),
     REASONS[wait.for](task, wait),
     interruptions && interruptionSentence(interruptions),
     note && `The worker reports: ${validText(note)}`,

@@ -187,6 +187,11 @@ export class Warnings {
     if (harmless && this.#full) return undefined;
     const path = [...parent, name];
     const known = namesOf(objects);
+    if (safeguard === "input" && nearMiss(name, ["input"]) === undefined) {
+      const shape = `{"input":{${JSON.stringify(name)}:…}}`;
+      const detail = `${fieldName(path)} is not a task option; put the circuit's inputs inside "input", as in ${shape}`;
+      return invalid([{ pointer: pointer(path), detail }]);
+    }
     const advice = suggestion(safeguard ?? nearMiss(name, known));
     if (harmless) {
       this.add(`the field ${fieldName(path)} is unknown and was ignored${advice}`);

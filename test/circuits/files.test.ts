@@ -115,9 +115,9 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
   });
 
   test.each([
-    ["main.m[", "main.old[", "names 3 of the 7 input values"],
-    ["main.unused", "main.s", "the input s has another place"],
-    ["main.m[1][1]", "main.unused", "has another place or length"],
+    ["main.m[", "main.old[", "lists 3 of the 7 input values"],
+    ["main.unused", "main.s", "the input s has a different position"],
+    ["main.m[1][1]", "main.unused", "has a different position or length"],
   ])("a .sym file in which %s is %s is refused", async (now, before, message) => {
     await expect(symbolSignals(written(symbols.replaceAll(now, before)), 6, calculator)).rejects.toThrow(
       message,
@@ -147,7 +147,7 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
     );
     await expect(
       symbolSignals(stale, 2, await calculatorOf(circuitFiles("mul").wasm, early)),
-    ).rejects.toThrow("there the input p is public");
+    ).rejects.toThrow("the input p is public");
   });
 
   test("an unknown signal is named", () => {

@@ -61,9 +61,7 @@ test("a circuit is added once; a name cannot be used for other files, also if a 
   expect(await add("first")).toBe(printed);
   const zkey = server.files.get("/preimage.zkey") ?? Buffer.alloc(0);
   server.files.set("/preimage.zkey", Buffer.concat([zkey, Buffer.alloc(1)]));
-  await expect(add("first")).rejects.toThrow(
-    /^Circuit first cannot be registered: circuit first is registered with .* other files, .*: choose another name/,
-  );
+  await expect(add("first")).rejects.toThrow(/first already exists with a different zkey/);
   server.files.set("/preimage.zkey", zkey);
 });
 
@@ -97,11 +95,11 @@ test.each([
 
 test("a circuit without its .sym file is refused, unless the user accepts that public inputs are not checked", async () => {
   await expect(add("named", {}, false)).rejects.toThrow(
-    /^The names of the public signals are missing, .*: give the file preimage\.sym, .* in --sym\. .* add --unchecked\.$/,
+    /^preimage\.sym wasn't found.* with --sym.* --unchecked\.$/,
   );
   writeFileSync(path("other.sym"), "1,1,0,main.digest\n");
   await expect(add("named", { sym: path("other.sym") })).rejects.toThrow(
-    "names 1 public signals instead of 2",
+    "lists 1 public signals instead of 2",
   );
   expect((await cluster.json("/api/v1/circuits/named")).status).toBe(404);
   writeFileSync(path("names.sym"), "1,1,0,main.digest\n2,2,0,main.context\n");
@@ -139,7 +137,15 @@ test("a file of this machine is uploaded, and the local cluster serves it to old
   const lock = takeLock(path("3"), { router_url, members: [], log_directory: path("3/logs") });
   // As TROIKA_URL in docs/reference/hosts.md has several.
   const urls = `https://127.0.0.1:2,${cluster.url}`;
-  await add("local", { wasm: path("local.wasm"), url: urls }).finally(() => lock.release());
+  try {
+    await add("local", { wasm: path("local.wasm"), url: urls });
+    writeFileSync(path("mul.json"), JSON.stringify(recorded("mul").verifying_key));
+    await expect(add("local", { ...circuitFiles("mul"), key: path("mul.json"), url: urls })).rejects.toThrow(
+      "start --fresh",
+    );
+  } finally {
+    lock.release();
+  }
   const { body } = await cluster.json<{ artifacts: { wasm: { url: string; file_id: string } } }>(
     "/api/v1/circuits/local",
   );
@@ -150,14 +156,10 @@ test("a file of this machine is uploaded, and the local cluster serves it to old
 
 test.each<[string, Parameters<typeof add>[1], RegExp]>([
   ["a missing key", { key: "/nowhere/key.json" }, /^\/nowhere\/key\.json doesn't exist/],
-  ["another file than a key", { key: path("key.txt") }, /key\.txt is not a verifying key: create one with/],
-  ["a missing wasm", { wasm: "/nowhere/a.wasm" }, /^\/nowhere\/a\.wasm cannot be read: ENOENT/],
-  [
-    "another file than a wasm",
-    { wasm: path("key.txt") },
-    /key\.txt is not the witness calculator of a circuit/,
-  ],
-  ["a URL without a file", { zkey: "/a.zkey" }, /\/a\.zkey cannot be read: the server answered 404\.$/],
+  ["another file than a key", { key: path("key.txt") }, /key\.txt is not a verifying key\. Create one with/],
+  ["a missing wasm", { wasm: "/nowhere/a.wasm" }, /^\/nowhere\/a\.wasm doesn't exist/],
+  ["another file than a wasm", { wasm: path("key.txt") }, /key\.txt is not a witness calculator/],
+  ["a URL without a file", { zkey: "/a.zkey" }, /\/a\.zkey: .* 404\.$/],
   ["another file than a zkey", { zkey: "/preimage.wasm" }, /preimage\.wasm is not a proving key/],
   [
     "the key of another circuit",

@@ -140,11 +140,9 @@ test.runIf(process.platform === "linux")(
       await once(terminal, "close");
       return output;
     };
-    expect(await answering("n")).toMatch(
-      /its name can never get another key\. Remove it\?(.|\s)*kept was not removed/,
-    );
+    expect(await answering("n")).toMatch(/reuse its name.*Retire it\?(.|\s)*kept was not retired/);
     expect((await troika(["circuits"])).output).toMatch(/^kept +registered /m);
-    expect(await answering("y")).toContain("kept takes no new tasks.");
+    expect(await answering("y")).toContain("Retired kept.");
     expect((await troika(["circuits"])).output).not.toMatch(/^kept /m);
   },
 );

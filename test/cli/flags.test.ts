@@ -113,10 +113,10 @@ test("a dry run shows a mistake and leaves the name free, and a test then adds t
     /^mul would be registered.*Warning: No public signal comes from the input.*no name was taken\.\n$/s,
   );
   await expect(run("circuits", "show", "mul")).rejects.toThrow("there is no circuit mul");
-  await expect(run("circuits", "add", "merkle", ...files)).rejects.toThrow("its name is taken");
+  await expect(run("circuits", "add", "merkle", ...files)).rejects.toThrow("is a built-in circuit");
   const target = { url: cluster.url, token: undefined };
   await expect(addCircuit(target, "mul", { wasm: zkey, zkey })).rejects.toThrow(
-    "is not the witness calculator",
+    "is not a witness calculator",
   );
   const { vk_hash, binds } = await addCircuit(target, "mul", { wasm, zkey, sym, artifacts: { names: sym } });
   expect(binds).toEqual(["p"]);
@@ -138,7 +138,7 @@ test("an external circuit is announced with its files, and a dry run knows wheth
   expect(await output("circuits")).toMatch(/^outside +registered +none/m);
   expect(await add("outside", sym, "--dry-run")).toContain("would be registered");
   for (const name of ["outside", "bulk", "noop"])
-    await expect(add(name, wasm, "--dry-run")).rejects.toThrow("its name is taken");
+    await expect(add(name, wasm, "--dry-run")).rejects.toThrow(/Use a new name|Choose another name/);
   await expect(run("circuits", "show", "batch")).rejects.toThrow("there is no circuit batch");
 });
 

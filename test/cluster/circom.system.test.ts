@@ -205,7 +205,7 @@ describe("an error names the signal and no private value", () => {
     [{ p: 1, s: [secret, 1] }, {}, /s needs 1 value, but has 2/],
     [{ p: 1, t: secret }, {}, /has no input "t"/],
     [{ p: 1 }, {}, /missing "s"/],
-    [{ p: 1, s: secret }, { expect: { o: 5 } }, /public signal o has another value/],
+    [{ p: 1, s: secret }, { expect: { o: 5 } }, /public signal o differs from/],
   ])("%j %j fails in its first attempt", async (input, more, message) => {
     const task = await prove("mul", input, more);
     expect(task).toMatchObject({ status: "failed", attempt: 1, error: expect.stringMatching(message) });
@@ -224,10 +224,10 @@ describe("circuits add", () => {
       "a wasm of another size",
       { ...mul, wasm: circuitFiles("mul3").wasm },
       [],
-      "it has 5 signals, and the key has 4",
+      "it has 5 signals, but the key has 4",
     ],
     ["a wasm for another curve", { ...mul, wasm: bls }, [], "not for the curve bn128"],
-    ["half of a zkey", { ...mul, zkey: written(zkey.subarray(0, zkey.length / 2)) }, [], "is cut off"],
+    ["half of a zkey", { ...mul, zkey: written(zkey.subarray(0, zkey.length / 2)) }, [], "is truncated"],
     [
       "the key of another setup",
       mul,
@@ -239,7 +239,7 @@ describe("circuits add", () => {
       "a wasm with other constraints",
       { ...mul, wasm: circuitFiles("mul2").wasm },
       ["--public", "p", "--try", caseFile("mul-boolean.json")],
-      "are of different circuits",
+      "different builds",
     ],
   ])("refuses %s, and the name stays free", async (_, files, flags, message) => {
     await expect(add("free", files, ...flags)).rejects.toThrow(message);

@@ -73,7 +73,7 @@ test("a name in a bare input stays an input, and an input that resembles it is n
   expect([errors, await nameOf({ task_id })]).toEqual(["", undefined]);
   expect(await post("block", { input: { name: "alice" } })).toMatchObject({ task_id, status: "cached" });
   expect(await post("block", { after: { a: task_id }, names: ["bob"] })).toMatchObject({
-    detail: "names is unknown; did you mean input?",
+    detail: expect.stringContaining('{"input":{"names":'),
   });
 });
 

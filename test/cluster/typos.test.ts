@@ -62,7 +62,7 @@ test.each(["parents", "depends_on", "Dependencies"])("%s for after is refused", 
 test("inputs that stand outside input are refused where the task has none, because two steps would become one task", async () => {
   const after = { left: task.slice(-36) };
   const { body } = await cluster.post("/api/v1/tasks/program", { after, payload: { block: 7 } });
-  expect(body).toMatchObject({ status: 400, detail: "payload is unknown; did you mean input?" });
+  expect(body).toMatchObject({ status: 400, detail: expect.stringContaining('inside "input"') });
 });
 
 test.each(["after", "files", "expect", "After"])(

@@ -51,7 +51,7 @@ test("circuits add asks for URLs, unless the cluster is a local one, which gets 
   const root = join(plain.directory, "state");
   const flags = ["--wasm", wasm, "--zkey", zkey, "--sym", sym, "--url", plain.url, "--state", root];
   const add = () => troika("circuits", "add", "mul", ...flags, "--json");
-  await expect(add()).rejects.toThrow(/S3_URL.*give its URL/);
+  await expect(add()).rejects.toThrow(/S3_URL.*pass its URL/);
 
   const state = join(root, "1");
   const lock = takeLock(state, { router_url: plain.url, members: [], log_directory: join(state, "logs") });

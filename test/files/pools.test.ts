@@ -170,7 +170,7 @@ test("a command gets files and writes an external result, which is delivered onl
   await expect(submit("trace", "bad")).rejects.toThrow("check-failed: bad receipt");
   const { output } = await submit("trace", "good");
   expect(output).toContain("not verified");
-  await expect(submit("trace", "")).rejects.toThrow("wrote no regular file or folder to {output}");
+  await expect(submit("trace", "")).rejects.toThrow("wrote no regular file or directory to {output}");
   await expect(submit("other", "good")).rejects.toThrow("needs the file trace");
   const [task_id = ""] = /[0-9a-f-]{36}/.exec(output) ?? [];
   const saved = await troika("proof", task_id, "--out", join(folder, "receipt.bin"));
@@ -266,7 +266,7 @@ test("a witness-only circuit is proved from witness files, by threads and by com
   const witness = join(folder, "mul.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
   const add = (name: string, ...flags: string[]) => troika("circuits", "add", name, "--zkey", zkey, ...flags);
-  await expect(add("forgotten")).rejects.toThrow("Give the witness calculator in --wasm");
+  await expect(add("forgotten")).rejects.toThrow("--wasm is missing");
   await expect(add("outputs")).rejects.toThrow("are outputs, use --unchecked");
   await add("outputs", "--unchecked");
   expect(await client.circuits.get("outputs")).toMatchObject({ witness_only: true });
@@ -298,7 +298,7 @@ test("a witness-only circuit is proved from witness files, by threads and by com
     const submit = (input: string) => troika("submit", name, input, "--file", `witness=${witness}`, "--json");
     const { output } = await submit('{"p":2}');
     expect(JSON.parse(output)).toMatchObject({ status: "completed", public_inputs: ["6", "2"] });
-    await expect(submit('{"p":3}')).rejects.toThrow("signal p has another value");
+    await expect(submit('{"p":3}')).rejects.toThrow("signal p differs from");
     await expect(troika("submit", name, '{"p":2,"s":3}')).rejects.toThrow("add --file witness=");
     const input = { p: 2, s: 3 };
     await expect(client.tasks.submit(name, { input })).rejects.toThrow("files.witness is missing");
@@ -330,7 +330,7 @@ test("circuits add --try shows each name with its value, so that a wrong order s
   const { output } = await add("--try", witness, "--native-witness", "--context", "p.x", "--json");
   expect(JSON.parse(output).tried.at(-1)).toMatchObject({ name: "p.x", values: ["22"] });
   expect(JSON.parse(output)).not.toHaveProperty("witness_only");
-  await expect(add("--native-witness", "--try", "input.json")).rejects.toThrow("--try takes a witness");
+  await expect(add("--native-witness", "--try", "input.json")).rejects.toThrow("--try needs a witness");
   await expect(client.circuits.get("order")).rejects.toMatchObject({ code: "circuit-unknown" });
 });
 

@@ -90,11 +90,11 @@ test("circuits add --gnark says what is missing, and warns of the hash that it a
   const json = written("vk.json", `\ufeff${JSON.stringify(vk, null, 1).replaceAll("\n", "\r\n")}`);
   expect((await add(json, "--unchecked")).output).toContain("--commitment-hash keccak256");
   await expect(add(json)).rejects.toThrow("The key has 3 public variables");
-  await expect(add(json, "--public", "Product")).rejects.toThrow("name all of them");
+  await expect(add(json, "--public", "Product")).rejects.toThrow("List all of them");
   await expect(add(json, "--public", "a,b,c", "--outputs", "d")).rejects.toThrow("not in --public");
   for (const content of [files.proof, "", '{"G1":', "null", { nPublic: 1 }])
     await expect(add(written("other", content), "--unchecked")).rejects.toThrow(
-      "is not a verifying key of gnark",
+      "is not a gnark verifying key",
     );
 });
 
@@ -134,7 +134,7 @@ test.each([
   [
     "a link",
     'mkdir "$0" && echo 1 > other && ln -s ../other "$0/proof"',
-    '"proof" in {output} is no regular file',
+    '"proof" in {output} is not a regular file',
   ],
 ])("a folder with %s in it is no result", async (what, script, reason) => {
   const name = what.replace(" ", "-");

@@ -19,6 +19,7 @@ import { COMMITS } from "../release/releases.ts";
 import { checkOut } from "../support/checkout.ts";
 import { directoryEndsWithUs, endsWithUs } from "../support/children.ts";
 import { startWorkerd } from "../support/workerd.ts";
+import { checkInputLists } from "./released-cli.ts";
 import { checkHelpers } from "./released-helpers.ts";
 
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
@@ -142,6 +143,8 @@ for (const release of COMMITS) {
   ];
   await proves(ours, worker);
   console.log(`ok: this pool with the cluster of ${release}`);
+  await checkInputLists(checkout);
+  console.log(`ok: the CLI and pool of ${release} with a circuit that has an input list`);
   await checkHelpers(checkout, console.log);
   await finishesAfterUpgrade([...checkouts.filter(hasCommands), ours], worker);
   console.log(

@@ -1,17 +1,18 @@
 /** What an operator sees between an upgrade from a release with older rules and its finalization. */
-import { appendFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { deploy } from "../../cli/commands/deploy.ts";
 import { newFolder } from "../backup/support.ts";
 import { browserMissing, launchBrowser } from "../browser/browser.ts";
+import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
-import { eventually } from "../cluster/harness.ts";
 import { printedBy } from "../install/folder-machine.ts";
 import { BEFORE_FINALIZING } from "../release/releases.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import type { Workerd } from "../support/workerd.ts";
-import { startOlder } from "./older-replicas.ts";
+import { startFileServer } from "../worker-sim/artifacts/file-server.ts";
+import { startOlder, switchCode } from "./older-replicas.ts";
 
 const REMINDER = "troika cluster finalize";
 const startRelease = () => startOlder(BEFORE_FINALIZING, { PROFILE: "geo", LEASE_MS: "3600000" });
@@ -22,12 +23,7 @@ async function startUpgraded(): Promise<Workerd> {
   const group = new Group(workerd.url);
   await group.ready();
   for (const name of REPLICAS) {
-    await fetch(`${workerd.url}/upgrade/${name}`, { method: "POST" });
-    await group.fault(name, { action: "reset" });
-    await eventually(
-      `${name} is upgraded`,
-      async () => (await group.client.health(name)).raft.rules !== undefined,
-    );
+    await switchCode(workerd.url, group.client, name);
     await group.ready();
   }
   return workerd;
@@ -95,4 +91,43 @@ test("`cluster finalize` says that there is no way back, can be repeated, and en
   for (const _ of [1, 2]) expect(await cli(url, "cluster", "finalize")).toContain("can no longer roll back");
   expect(await cli(url, "cluster")).not.toContain(REMINDER);
   await expect.poll(() => deployment(url), { timeout: 30_000 }).not.toContain(REMINDER);
+});
+
+test("a circuit that is registered before finalizing has no input list, and survives a rollback", async () => {
+  const [{ url, close }, server] = await Promise.all([startUpgraded(), startFileServer()]);
+  onTestFinished(() => close().finally(server.close));
+  const { client } = new Group(url);
+  const { wasm, zkey, sym } = circuitFiles("mul");
+  server.files.set("/wasm", readFileSync(wasm)).set("/zkey", readFileSync(zkey));
+  const add = () =>
+    cli(
+      url,
+      "circuits",
+      "add",
+      "mul",
+      "--wasm",
+      `${server.url}/wasm`,
+      "--zkey",
+      `${server.url}/zkey`,
+      "--sym",
+      sym,
+    );
+  const stored = async () => ({ ...(await client.circuits.get("mul", { inputs: true })), request_id: "" });
+  expect(await add()).toContain("cluster finalize");
+  const before = await stored();
+  expect(before).not.toHaveProperty("inputs");
+  // Unlike the CLI, an HTTP client may send the list anyway.
+  const inputs = ["p", "s"].map((name) => ({ name, count: 1 }));
+  const { system, verifying_key, signals, artifacts } = Object(before);
+  await client.circuits.put("mul", { system, verifying_key, signals, artifacts, inputs });
+  expect(await stored()).toEqual(before);
+
+  for (const name of REPLICAS) await switchCode(url, client, name, "old");
+  expect(await stored()).toEqual(before);
+  await client.tasks.submit("mul", { input: { p: 2, s: 3 } });
+
+  for (const name of REPLICAS) await switchCode(url, client, name);
+  await client.cluster.finalize();
+  expect(await add()).not.toContain("cluster finalize");
+  expect(await stored()).toEqual({ ...before, inputs });
 });

@@ -264,7 +264,7 @@ test("--public in the order of the main component is refused by a .sym file, and
   await expect(add(zkey, "index,root")).rejects.toThrow("--public root,index");
   await expect(add(at("lone.zkey"), "index,root", "--sym", sym)).rejects.toThrow("--public root,index");
   await expect(add(at("lone.zkey"), "root,secret", "--sym", sym)).rejects.toThrow(
-    "secret, which is no public",
+    "secret, which is not a public",
   );
   await add(zkey, "root,index", "--dry-run");
   // A file of another circuit that happens to lie beside the key decides nothing.
@@ -316,7 +316,7 @@ test("pool --try runs the input of a failed task, with its files and its envelop
   const plain = await ended("failing", { input: { p: 2 }, files: { input: { file_id } } });
   expect((await tryTask(plain.task_id)).output).toMatch(/"s":"9007199254740993".*The proof is valid/s);
   await expect(tryTask(plain.task_id, "{}")).rejects.toThrow("takes no input");
-  await expect(troika("pool", "--try", plain.task_id)).rejects.toThrow("give --provers-file");
+  await expect(troika("pool", "--try", plain.task_id)).rejects.toThrow("Pass --provers-file");
   expect(await cluster.client.tasks.get(plain.task_id)).toMatchObject({ status: "failed", attempt: 1 });
 
   const sealed = await ended(

@@ -18,5 +18,5 @@ test("gnark gets the large numbers of a file with all their digits, and a comman
   await expect(
     withInputFile({ Root: new ExactNumber(`${LARGE.slice(0, -1)}8`) }, path, true),
   ).rejects.toThrow("differs");
-  await expect(withInputFile({ Root: LARGE }, path)).rejects.toThrow("put it in quotes");
+  await expect(withInputFile({ Root: LARGE }, path)).rejects.toThrow("decimal string");
 });

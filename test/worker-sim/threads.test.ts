@@ -73,11 +73,11 @@ test("the file `witness` replaces the calculation, if it fits task and key", asy
     return threads.run({ ...mul, task_files: { witness } });
   };
   expect(await run("mul", { p: 2, s: 5 })).toMatchObject({ public_inputs: ["10", "2"] });
-  await expect(run("mul", { p: 3, s: 5 })).rejects.toMatchObject(invalid("signal p has another value"));
+  await expect(run("mul", { p: 3, s: 5 })).rejects.toMatchObject(invalid("signal p differs from"));
   await expect(run("mul3", { p: 2, s: 5 })).rejects.toMatchObject(invalid("it has 5 signals"));
   const task_files = { witness: written(readFileSync(witness).subarray(0, -1)) };
   await expect(threads.run({ ...mul, task_files })).rejects.toMatchObject(
-    invalid("files.witness is cut off"),
+    invalid("files.witness is truncated"),
   );
 });
 

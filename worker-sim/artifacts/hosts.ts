@@ -90,15 +90,28 @@ export function routeTo(url: URL, registered: URL, { hosts, loopback, proxy }: D
   const route = { ...direct, proxy: proxyFor(url, proxy) };
   if (rule !== undefined) return route;
   const literal = bareHost(url);
-  if (isIP(literal) !== 0 && !isPublicAddress(literal)) throw refused(url, literal);
+  if (isIP(literal) !== 0 && !isPublicAddress(literal)) throw new PrivateAddress(url, literal);
   return { ...route, lookup: publicLookup(url) };
 }
 
-function refused(url: URL, address: string): ArtifactProblem {
-  return new ArtifactProblem(
-    url.href,
-    `${address} is a private network address. If you trust this server, add "${url.host}" to "hosts" in this pool's PROVERS_FILE.`,
-  );
+export class PrivateAddress extends ArtifactProblem {
+  readonly host: string;
+
+  constructor({ href, host }: URL, address: string) {
+    super(
+      href,
+      `${address} is a private network address. If you trust this server, add "${host}" to "hosts" in this pool's PROVERS_FILE.`,
+    );
+    this.host = host;
+  }
+}
+
+/**
+ * A pool downloads from loopback addresses only if its cluster is local and needs no token. Otherwise, remote
+ * users could submit URLs that reach this machine's private services (SSRF).
+ */
+export function allowsLoopback(clusterUrls: readonly string[], token: unknown): boolean {
+  return token === undefined && clusterUrls.every((url) => isLoopback(new URL(url).hostname));
 }
 
 /** Checks the addresses that the connection uses: a name that is resolved twice can have two answers. */
@@ -108,7 +121,7 @@ function publicLookup(url: URL): LookupFunction {
       const [first] = addresses ?? [];
       if (error !== null || first === undefined) return callback(error ?? new Error("no address"), "");
       const hidden = addresses.find(({ address }) => !isPublicAddress(address));
-      if (hidden !== undefined) return callback(refused(url, hidden.address), "");
+      if (hidden !== undefined) return callback(new PrivateAddress(url, hidden.address), "");
       if (options.all === true) callback(null, addresses);
       else callback(null, first.address, first.family);
     });

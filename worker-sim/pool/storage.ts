@@ -2,10 +2,9 @@
 
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
-import { isLoopback } from "../../src/api/loopback.ts";
 import type { ClientOptions } from "../../src/client/index.ts";
 import { type ArtifactCache, openArtifactCache } from "../artifacts/cache.ts";
-import type { AllowedHosts } from "../artifacts/hosts.ts";
+import { type AllowedHosts, allowsLoopback } from "../artifacts/hosts.ts";
 import { readProxy } from "../artifacts/proxy.ts";
 import type { Store } from "../artifacts/stored.ts";
 import type { PoolLog } from "./log.ts";
@@ -53,9 +52,7 @@ export async function openStorage(
     store: options.store,
     rules: {
       hosts,
-      // Downloads from loopback addresses are allowed only if the cluster is local and needs no token. Otherwise remote users could submit URLs
-      // that reach this machine's private services (SSRF).
-      loopback: token === undefined && urls.every((url) => isLoopback(new URL(url).hostname)),
+      loopback: allowsLoopback(urls, token),
       proxy: readProxy(env),
     },
   });

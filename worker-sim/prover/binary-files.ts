@@ -127,15 +127,15 @@ export async function withSections<Result>(
       (await file.read(Buffer.alloc(bytes), 0, bytes, at)).buffer;
     const head = await read(0, HEAD_BYTES);
     if (head.toString("latin1") === "version http") {
-      throw new BadFile("is a pointer of Git LFS: get the file with `git lfs pull`");
+      throw new BadFile("is only a Git LFS pointer. Download the file with `git lfs pull`");
     }
     if (head.readUInt16BE() === GZIP_MAGIC) {
       throw new BadFile(
-        "is compressed with gzip: unpack it with `gunzip`, or with `tar xzf` if it is an archive",
+        "is compressed with gzip. Unpack it with `gunzip`, or with `tar xzf` if it is an archive",
       );
     }
     if (head.toString("latin1", 0, 4) !== kind || head.readUInt32LE(8) > SECTIONS_MAX) {
-      throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in the format of snarkjs`);
+      throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in snarkjs format`);
     }
     const places = new Map<number, { readonly at: number; readonly length: number }>();
     for (let left = head.readUInt32LE(8), at = HEAD_BYTES; left > 0; left--) {
@@ -143,11 +143,11 @@ export async function withSections<Result>(
       const length = Number(entry.readBigUInt64LE(4));
       places.set(entry.readUInt32LE(0), { at: at + HEAD_BYTES, length });
       at += HEAD_BYTES + length;
-      if (at > size) throw new BadFile(`is cut off: it has ${size} bytes, and needs at least ${at}`);
+      if (at > size) throw new BadFile(`is truncated: it has ${size} bytes, but needs at least ${at}`);
     }
     if (kind === "zkey" && places.size < KEY_SECTIONS_MIN) {
       throw new BadFile(
-        "has only some sections of a proving key. It is probably one part of a chunked key, such as NAME.zkeyb: use the whole key, as the original snarkjs writes it",
+        "has only some sections of a proving key. It is probably one part of a chunked key, such as NAME.zkeyb. Use the complete key that standard snarkjs writes",
       );
     }
     const placeOf = (id: number) => places.get(id) ?? { at: 0, length: 0 };
@@ -162,7 +162,7 @@ export async function withSections<Result>(
         for (let done = 0; done < target.length; ) {
           const bytes = Math.min(target.length - done, READ_BYTES_MAX);
           const { bytesRead } = await file.read(target, done, bytes, placeOf(id).at + offset + done);
-          if (bytesRead === 0) throw new BadFile("was cut off while it was read");
+          if (bytesRead === 0) throw new BadFile("was truncated while it was being read");
           done += bytesRead;
         }
       },
@@ -177,7 +177,7 @@ function fieldIn(header: Section) {
   const bytes = header.count();
   const order = header.integer(Math.min(bytes, 2 * ELEMENT_BYTES));
   if (order % 2n === 0n || order < FIELD_ORDER || bytes > 2 * ELEMENT_BYTES) {
-    throw new BadFile("is damaged: its header names no field");
+    throw new BadFile("is damaged: its header doesn't specify a field");
   }
   const factor = invert(1n << BigInt(8 * bytes), order);
   return { order, bytes, next: (from: Section = header) => String((from.integer(bytes) * factor) % order) };
@@ -192,7 +192,7 @@ function checkLengths<Name extends string>(
   for (const [name, bytes] of Object.entries<number>(expected)) {
     const length = sections.length(ids[name as Name]);
     if (length !== bytes)
-      throw new BadFile(`is damaged: its section ${name} has ${byteCount(length)}, and needs ${bytes}`);
+      throw new BadFile(`is damaged: its section ${name} has ${byteCount(length)}, but needs ${bytes}`);
   }
 }
 
@@ -247,12 +247,13 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
   return withSections(path, "zkey", async (sections) => {
     const { beginning: section, file_bytes: bytes } = sections;
     const protocol = PROTOCOLS.get((await section(1)).count());
-    if (protocol === undefined) throw new BadFile("is not a key of Groth16, PLONK or FFLONK");
+    if (protocol === undefined) throw new BadFile("is not a Groth16, PLONK or FFLONK key");
     const header = await section(2);
     const { next: coordinate, bytes: coordinate_bytes } = fieldIn(header);
     const { next: scalar, order } = fieldIn(header);
     const curve = CURVES.get(order);
-    if (curve === undefined) throw new BadFile("is not a key on BN254 or BLS12-381");
+    if (curve === undefined)
+      throw new BadFile("uses an unsupported curve. Troika supports BN254 and BLS12-381");
     const g1 = (from: Section = header) => {
       const [x, y] = [coordinate(from), coordinate(from)];
       return x === "0" && y === "0" ? ["0", "1", "0"] : [x, y, "1"];
@@ -321,10 +322,10 @@ export function witnessIn(content: Uint8Array, public_count: number): Witness {
 }
 
 function witnessOf(file: Witness["file"], header: Section, elements: Section, public_count: number): Witness {
-  if (header.count() !== ELEMENT_BYTES) throw new BadFile("is for another field");
+  if (header.count() !== ELEMENT_BYTES) throw new BadFile("uses an unsupported field");
   const [order, witness_size] = [header.integer(ELEMENT_BYTES), header.count()];
   if (elements.length !== witness_size * ELEMENT_BYTES || elements.integer(ELEMENT_BYTES) !== 1n) {
-    throw new BadFile("is damaged: its elements do not fit its header");
+    throw new BadFile("is damaged: its elements do not match its header");
   }
   const length = Math.min(public_count, witness_size - 1);
   const public_inputs = Array.from({ length }, () => String(elements.integer(ELEMENT_BYTES)));
@@ -360,5 +361,5 @@ export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array 
 export function misfit(witness: WitnessShape, key: ProvingKey): string | undefined {
   if (witness.order !== key.order) return `it is not for the curve ${key.verifying_key.curve}`;
   if (witness.witness_size === key.witness_size) return undefined;
-  return `it has ${witness.witness_size} signals, and the key has ${key.witness_size}`;
+  return `it has ${witness.witness_size} signals, but the key has ${key.witness_size}`;
 }

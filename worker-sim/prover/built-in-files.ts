@@ -41,7 +41,10 @@ export async function builtInContent(circuit: string, kind: keyof CircuitFiles):
   const content = await readFile(pathOf(file));
   const listed = `worker-sim/circuits/${file}`;
   if (createHash("sha256").update(content).digest("hex") !== manifest.circuits[circuit]?.files[listed]) {
-    throw new ProverError("key-mismatch", `${listed} is not the file that the manifest lists`);
+    throw new ProverError(
+      "key-mismatch",
+      `${listed} doesn't match its hash in the manifest. Reinstall Troika`,
+    );
   }
   contents.set(file, content);
   return content;

@@ -12,16 +12,16 @@ export function assertExpected(
 ): void {
   const wrong = expected.find(({ value }, i) => value !== null && value !== public_inputs[i]);
   if (wrong === undefined) return;
-  const reason = `the public signal ${wrong.name} has another value than the task expects`;
+  const reason = `the public signal ${wrong.name} differs from the value that the task expects`;
   const is_misplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
   if (!is_misplaced) throw invalidInput(reason);
   // A calculator copies each input to its place, so only a witness that came with the task can be the caller's fault.
   if (task_files?.witness !== undefined)
     throw invalidInput(
-      `${reason}. The witness has that value at another place, so the registration may have the wrong order. ${ORDER}`,
+      `${reason}. The witness has that value at a different position, so the registration may have the wrong order. ${ORDER}`,
     );
   throw new ProverError(
     "wrong-registration",
-    `the registration of ${circuit} has the public input ${wrong.name} at another place than its calculator. ${ORDER}`,
+    `${circuit} was registered with the public input ${wrong.name} in the wrong position. ${ORDER}`,
   );
 }

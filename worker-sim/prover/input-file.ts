@@ -19,7 +19,7 @@ export async function readInputFile(path: string, parse = parseJson, what = "is 
   if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
     throw new InvalidField(
       FIELD,
-      `has more than ${constants.MAX_STRING_LENGTH} bytes: send the witness instead`,
+      `is larger than ${constants.MAX_STRING_LENGTH} bytes, so send the witness instead`,
     );
   }
   try {
@@ -69,13 +69,13 @@ export async function withInputFile(
       if (!exact && isRounded(value))
         throw new InvalidField(
           `${FIELD}.${name}`,
-          "has a number that is too large for JSON: put it in quotes",
+          "contains a number of 2^53 or more, so pass it as a decimal string",
         );
       if (isDeepStrictEqual(value, all[name])) continue;
       // The two may differ only in how they write the same numbers.
       const given = readSignals({ [name]: withQuotedIntegers(all[name]) }, "input");
       if (joinedSignals(given, { [name]: withQuotedIntegers(value) }).size > given.size)
-        throw new InvalidField(`${FIELD}.${name}`, `has fields that input.${name} lacks`);
+        throw new InvalidField(`${FIELD}.${name}`, `has fields that are missing from input.${name}`);
     }
     return all;
   } catch (error) {

@@ -111,7 +111,7 @@ export async function estimateOf(
   if (wasm_bytes + CALCULATOR_STACK_BYTES > (has.wasm_bytes ?? Infinity)) {
     throw new ProverError(
       "out-of-memory",
-      `the witness calculator needs ${Math.ceil(wasm_bytes / 1e6)} MB, which the limit on virtual memory (ulimit -v) does not leave to each thread. Raise the limit, or lower CONCURRENCY and PROOF_CORES`,
+      `the witness calculator needs ${Math.ceil(wasm_bytes / 1e6)} MB, but the limit on virtual memory (ulimit -v) leaves less than that for each thread. Raise the limit, or lower CONCURRENCY and PROOF_CORES`,
     );
   }
   const calculator = wasm_bytes + code_bytes;

@@ -53,7 +53,7 @@ export async function proveNatively(
     await (rapidsnark.core_sets?.within(start) ?? start([]));
     const result = await readResult("groth16", paths, "").catch((cause: Error) => {
       // rapidsnark does not check its writes.
-      const message = `RAPIDSNARK left no proof; the disk may be full. ${cause.message}`;
+      const message = `RAPIDSNARK wrote no proof; the disk may be full. ${cause.message}`;
       throw new ProverError("no-proof", message, { cause, fault: "machine" });
     });
     await run({ ...job, input: undefined, to_verify: result }, signal);

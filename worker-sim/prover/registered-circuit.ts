@@ -61,7 +61,7 @@ export function inputOf(circuit: RegisteredCircuit, job: ProofJob): Record<strin
   const { input_json, context } = job;
   const input: unknown = input_json === undefined ? job.input : parseExactJson(input_json);
   if (typeof input !== "object" || input === null) {
-    throw new ProverError("invalid-input", "the input of the lease is not an object");
+    throw new ProverError("invalid-input", "the task's input is not an object");
   }
   const signal = circuit.signals.find(({ from }) => from === "context");
   return { ...input, ...(signal === undefined ? {} : { [signal.name]: context }) };

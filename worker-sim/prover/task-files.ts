@@ -25,7 +25,7 @@ export function assertReadableFiles({ files }: ProofJob): void {
   if (files === undefined || "input" in files || "witness" in files) return;
   throw new ProverError(
     "files-missing",
-    "without a command, a pool reads only files with the name input or witness",
+    "the task has no file named input or witness, and only a prover command can read other files",
   );
 }
 
@@ -46,7 +46,7 @@ export async function fetchTaskFiles(
   for (const [name, named] of Object.entries(files)) {
     const { extension, key } = "parent" in named ? {} : named;
     if (!FILE_NAME.test(name) || (extension !== undefined && !FILE_EXTENSION.test(extension)))
-      throw new ProverError("invalid-input", "a file of the task has no valid name");
+      throw new ProverError("invalid-input", "one of the task's files has an invalid name");
     await mkdir(join(directory, INPUTS_FOLDER), { recursive: true, mode: 0o700 });
     const path = join(directory, INPUTS_FOLDER, name);
     const file = "parent" in named ? await fetchParentResult(cache.store, named.parent, path, signal) : named;

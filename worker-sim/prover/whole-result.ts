@@ -119,14 +119,14 @@ function unfinished(): ProverError {
 function openAtSuccess(): ProverError {
   return new ProverError(
     "no-proof",
-    "The result was still open for writing when the prover reported success, so it may be cut. Close the result first, and wait for each process that writes it.",
+    "The result was still open for writing when the prover reported success, so it may be incomplete. Close the result first, and wait for each process that writes it.",
   );
 }
 
 function changedAfterSuccess(): ProverError {
   return new ProverError(
     "no-proof",
-    "The result changed after the prover had reported success, so it may be cut. Report success only after the last write, and let a check only read the result.",
+    "The result changed after the prover had reported success, so it may be incomplete. Report success only after the last write, and don't let a check modify the result.",
   );
 }
 

@@ -50,7 +50,7 @@ export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "
   if (context !== taskContext(name, circuit.vk_hash, task_id)) {
     throw new ProverError(
       "key-mismatch",
-      `context ${context} is not that of task ${task_id} under verifying key ${circuit.vk_hash}`,
+      `the context of task ${task_id} doesn't match this pool's verifying key ${circuit.vk_hash}. Check that the pool and the cluster have the same built-in circuits`,
     );
   }
   try {
@@ -73,5 +73,5 @@ export function validSecrets(input: unknown) {
 }
 
 function notAnInput(error: unknown): ProverError {
-  return new ProverError("invalid-input", `the input of the lease is not valid: ${String(error)}`);
+  return new ProverError("invalid-input", `the task's input is invalid: ${String(error)}`);
 }

@@ -8,7 +8,12 @@ export async function readCircuits(signal: AbortSignal): Promise<readonly Circui
   const circuits: CircuitView[] = [];
   let cursor: string | undefined;
   for (let page = 0; page < PAGES_MAX; page++) {
-    const options = { consistency: "stale", signal, ...(cursor === undefined ? {} : { cursor }) } as const;
+    const options = {
+      consistency: "stale",
+      inputs: true,
+      signal,
+      ...(cursor === undefined ? {} : { cursor }),
+    } as const;
     const { items, next_cursor } = await client.peek().circuits.list(options);
     circuits.push(...items);
     cursor = next_cursor;

@@ -1,6 +1,7 @@
 /** What a submission consists of: the fields of the circuit, and the options that every task has. */
 import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
 import type { OptionWith } from "../../api/task-options.ts";
+import { declarationOf } from "../../proofs/input-list.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { exampleOf, type Field, fieldOf, type Json, type ObjectField, type Property } from "./schema.ts";
 
@@ -69,20 +70,21 @@ export function isOption(name: string): boolean {
 }
 
 /** A registered circuit has no schema. Its definition names the public signals that the input or the client determines. */
-function registeredFields({ system, signals = [] }: RegisteredCircuit): readonly Property[] {
+function registeredFields({ system, signals = [], inputs = [] }: RegisteredCircuit): readonly Property[] {
   const facts = factsOf(system);
   const isProgram = facts?.states === "public-values";
   const fromInput = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => name));
   const fromProver = signals.filter(({ from, equals }) => from === undefined && equals === undefined);
+  const expected = inputs.length === 0 ? "" : ` It expects ${inputs.map(declarationOf).join(", ")}.`;
   const input: Field =
     facts?.input !== "signals"
       ? { kind: "json", secret: true, description: "The program's input, as a JSON object." }
       : {
           kind: "record",
-          // The private inputs are in no definition.
-          names: [...fromInput, ""],
+          // The blank row is for inputs that the circuit was registered without.
+          names: [...new Set([...fromInput, ...inputs.map(({ name }) => name)]), ""],
           fieldOf: (name) => ({ kind: "signal", secret: !fromInput.has(name) }),
-          description: 'All inputs of the circuit by name: numbers, or lists like ["1", "2"].',
+          description: `All inputs of the circuit by name: numbers, or lists like ["1", "2"].${expected}`,
         };
   const pinned = isProgram ? ["sha256", "prefix", "equals"] : fromProver.map(({ name }) => name);
   const expect: ObjectField = {

@@ -1,6 +1,7 @@
 /** One circuit: its load, what its proofs state and do not guarantee, and its files. */
 
 import type { CircuitAnswer } from "../../api/circuits.ts";
+import { declarationOf } from "../../proofs/input-list.ts";
 import { isVerified } from "../../proofs/systems/catalog.ts";
 import { overview } from "../live/overview.ts";
 import { useQuery } from "../live/query.ts";
@@ -19,7 +20,7 @@ const SIGNALS_SHOWN = 32;
 
 function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
   const { vk_hash, setup } = circuit;
-  const { max_runtime_ms, artifacts = {} } = circuit.source === "registered" ? circuit : {};
+  const { max_runtime_ms, artifacts = {}, inputs = [] } = circuit.source === "registered" ? circuit : {};
   return (
     <dl class="panel facts">
       <Fact name="Key">
@@ -37,6 +38,11 @@ function Facts({ circuit }: { readonly circuit: CircuitAnswer }) {
           <Id of={file.sha256} /> <Copy text={file.sha256} what={`the SHA-256 of ${name}`} />
         </Fact>
       ))}
+      {inputs.length > 0 && (
+        <Fact name="Inputs" wide>
+          {inputs.map(declarationOf).join(", ")}
+        </Fact>
+      )}
       {setup !== undefined && (
         <Fact name="Setup" wide>
           {setup}
@@ -66,7 +72,7 @@ function Signals({ circuit }: { readonly circuit: CircuitAnswer }) {
 export function CircuitView({ id }: DetailProps) {
   const { answer, reload } = useQuery(
     `circuit/${id}`,
-    (signal) => client.peek().circuits.get(id, { consistency: "stale", signal }),
+    (signal) => client.peek().circuits.get(id, { consistency: "stale", inputs: true, signal }),
     // The circuit is read once, because the overview has the numbers that change.
     () => true,
   );

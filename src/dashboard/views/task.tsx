@@ -1,15 +1,17 @@
 /** One task: what happened to it, what it proves, and the proof. */
 
 import { useEffect } from "preact/hooks";
+import { REPRODUCE_ROLE, reproduceArguments } from "../../api/reproduce.ts";
 import type { AttemptView, TaskView as Task } from "../../api/tasks.ts";
 import { allows, hasEnded, isLeased } from "../../state-machine/task-status.ts";
 import { follow, systemEvent } from "../live/events.ts";
 import { refresh } from "../live/overview.ts";
 import { type Query, useEveryRefresh, useQuery } from "../live/query.ts";
-import { client } from "../live/session.ts";
+import { CLUSTER, client } from "../live/session.ts";
 import { duration } from "../model/format.ts";
 import { endings } from "../model/tasks/phases.ts";
 import { Age, Copy, Failure, Loading, Panel } from "../parts/basics.tsx";
+import { Command } from "../parts/command.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Labels } from "../parts/labels.tsx";
 import { Status } from "../parts/status.tsx";
@@ -109,6 +111,7 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
     () => true,
   );
   const circuit = answer.value.value;
+  const reproduce = reproduceArguments(task, circuit);
   return (
     <>
       <Header task={task} changed={changed} />
@@ -119,6 +122,14 @@ function Loaded({ found: { task, attempts }, changed }: { found: Found; changed:
         </p>
       )}
       <Waiting task={task} />
+      {reproduce !== undefined && (
+        <Panel title="Reproduce the failure">
+          <p class="muted">
+            Run the task on your own machine to see its input and the prover's output. {REPRODUCE_ROLE}
+          </p>
+          <Command text={`troika ${reproduce} --url ${CLUSTER}`} what="the command" />
+        </Panel>
+      )}
       <Pipeline task={task} />
       <Panel title="Timeline">
         <TaskTimeline task={task} attempts={attempts} />

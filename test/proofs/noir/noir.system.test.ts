@@ -110,7 +110,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     const { witness } = await new Noir(ledger).execute({ ...input, limit: 450 } as InputMap);
     expect((await ended("ledger", { input: { limit: 450 } }, { witness })).status).toBe("completed");
     expect((await ended("ledger", { input: { limit: 449 } }, { witness })).error).toMatch(
-      /limit has another value/,
+      /limit differs from/,
     );
   });
 
@@ -125,7 +125,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     [{ balance: 737 }, /assertion failed at `assert\(spent <= balance, f"\{spent\}/],
     [{ balance: `${SECRET}000` }, /input\.balance must be of type u32/],
     [{ payments: paying(undefined, 1) }, /input\.payments\[0\]\.to is missing/],
-    [{ return: 751 }, /returns another value than the task expects/],
+    [{ return: 751 }, /return value differs/],
   ])("the input %j fails with a reason that shows no value", async (change, reason) => {
     const task = await ended("ledger", { input: { ...input, ...change } });
     expect(task).toMatchObject({ status: "failed", error: expect.stringMatching(reason) });

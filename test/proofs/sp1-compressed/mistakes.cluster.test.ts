@@ -200,7 +200,7 @@ test.each([
   const add = ["circuits", "add", "no-elf", `@${written("lines.json", JSON.stringify(definition))}`];
   for (const flags of [[], ["--dry-run"]])
     await expect(cli(...add, "--artifact", `elf=${written("lines.elf", content)}`, ...flags)).rejects.toThrow(
-      "lines.elf is not an ELF file for RISC-V",
+      "lines.elf is not a RISC-V ELF file",
     );
   await expect(client.circuits.get("no-elf")).rejects.toMatchObject({ code: "circuit-unknown" });
 });

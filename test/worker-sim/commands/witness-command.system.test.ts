@@ -208,7 +208,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     ],
     [
       { input: { p: 2, s: 3 }, expect: { signal_0: 7 } },
-      "the public signal signal_0 has another value than the task expects",
+      "the public signal signal_0 differs from the value that the task expects",
     ],
   ])("%j fails at once, without what the circuit logs", async (body, reason) => {
     for (const name of ["mul", "with-run", "hidden-exit"]) {
@@ -238,7 +238,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
 
   test.each(["share", "share-in-script"])("a division by zero in %s is an invalid input", async (name) => {
     await expect(tryEntry(name, '{"total":7,"parts":0}')).rejects.toThrow(
-      /invalid-input. A task would fail at once.*divided by zero/s,
+      /invalid-input.*divided by zero[\s\S]*permanently/s,
     );
   });
 
@@ -287,10 +287,10 @@ describe.skipIf(!canBuild)("a witness command", () => {
   );
 
   test.each([
-    ["crashing", /killed-SIGSEGV. A task would spend an attempt/],
-    ["cut", /fault of the machine.*\{witness\} is cut off/s],
-    ["no-dat", /fault of the machine.*cannot open its \.dat file/s],
-    ["other-key", /fault of the machine.*it has 4 signals/s],
+    ["crashing", /killed-SIGSEGV[\s\S]*would count toward/],
+    ["cut", /\{witness\} is truncated.*blame its machine/s],
+    ["no-dat", /cannot open its \.dat file.*blame its machine/s],
+    ["other-key", /it has 4 signals.*blame its machine/s],
   ])("the command of %s does not make the input invalid", async (name, message) => {
     await expect(tryEntry(name)).rejects.toThrow(message);
   });

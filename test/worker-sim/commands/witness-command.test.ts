@@ -59,7 +59,7 @@ test("a command's witness is refused unless it has the task's public signals", a
   expect(readFileSync(await stating("2"))).toEqual(readFileSync(at("finished")));
   await expect(stating("5")).rejects.toMatchObject({
     code: "invalid-input",
-    message: expect.stringContaining("the public signal p has another value"),
+    message: expect.stringContaining("the public signal p differs from"),
   });
 });
 

@@ -66,7 +66,7 @@ function dropFault(error: unknown): undefined {
   if (error instanceof BadFile) throw error;
   // A lack of memory fails the proof, because the fallback to snarkjs would need even more memory.
   if (error instanceof RangeError && REFUSED_MEMORY.test(error.message))
-    throw new ProverError("out-of-memory", "the system has refused memory to the built-in prover");
+    throw new ProverError("out-of-memory", "the built-in prover ran out of memory");
   return undefined;
 }
 

@@ -37,6 +37,6 @@ export function sizeWarning(header: ProvingKey): string | undefined {
   const advice =
     header.verifying_key.protocol === "plonk"
       ? "A Groth16 key for the same circuit is much faster to prove."
-      : "Install rapidsnark, and give pools its path in RAPIDSNARK.";
-  return `The key has ${excess}, which is beyond the built-in prover. Pools use snarkjs instead, which is several times slower and needs four times the key's size in memory. ${advice}`;
+      : "Install rapidsnark, and set RAPIDSNARK to its path on each pool.";
+  return `The key has ${excess}, which is too large for the built-in prover. Pools use snarkjs instead, which is several times slower and needs four times the key's size in memory. ${advice}`;
 }

@@ -79,7 +79,7 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
     execute(native, [command, "-t", target, ...args], signal);
   const written = (name: string): Promise<Buffer> =>
     readFile(at(name)).catch((cause: unknown) => {
-      throw new ProverError("no-proof", `bb left no file ${name}; the disk may be full`, {
+      throw new ProverError("no-proof", `bb didn't write its ${name} file; the disk may be full`, {
         cause,
         fault: "machine",
       });
@@ -93,7 +93,7 @@ export async function openBb({ target, program, crs, directory, cores, signal }:
       const needed = Math.max(rows, TARGETS[target].zero_knowledge ? ZERO_KNOWLEDGE_POINTS : 0);
       const present = crs === undefined ? needed : Math.floor((await stat(crs)).size / POINT_BYTES);
       if (present >= needed) return needed;
-      const message = `the CRS has ${present} points, and the program needs ${needed} for its ${gates} gates`;
+      const message = `the CRS has ${present} points, but the program needs ${needed} for its ${gates} gates`;
       throw new ProverError("files-missing", message);
     },
     async writeKey() {

@@ -12,7 +12,7 @@ export function requireNoirPackages(from: string = import.meta.url): void {
   try {
     for (const entry of ENTRIES) createRequire(from).resolve(entry);
   } catch (cause) {
-    const message = `Noir needs two packages beside Troika: run \`${INSTALL}\`, and start again`;
+    const message = `Noir needs two additional packages. Run \`${INSTALL}\`, and try again`;
     throw new ProverError("not-started", message, { cause });
   }
 }

@@ -45,7 +45,10 @@ export function requireNoir({ name, target }: RegisteredCircuit): Target {
   requireNoirPackages();
   const known = TARGET_NAMES.find((one) => one === target);
   if (known === undefined)
-    throw new ProverError("unknown-circuit", `this version does not know the target of ${name}`);
+    throw new ProverError(
+      "unknown-circuit",
+      `this pool doesn't support the verifier target of ${name}. Upgrade the pool`,
+    );
   return known;
 }
 
@@ -58,7 +61,7 @@ export function noirJobOf(
 ): NoirJob {
   const { name, vk_hash } = circuit;
   if (program === undefined)
-    throw new ProverError("files-missing", `circuit ${name} is registered without program`);
+    throw new ProverError("files-missing", `circuit ${name} is registered without its program file`);
   return { ...threadJobOf(circuit, job), task_files, target: requireNoir(circuit), vk_hash, program, crs };
 }
 
@@ -85,14 +88,14 @@ export function createNoirProver(run: Threads["run"], cores: number = usableCore
     if (verifyingKeyHash({ system: "noir", bb: BB_FORMAT, target, verifying_key: hexOf(key) }) !== vk_hash)
       throw new ProverError(
         "key-mismatch",
-        `bb computes another key for the program than the one with which ${circuit} is registered. ${VERSIONS}`,
+        `the key that bb computes for ${circuit} differs from the registered one. ${VERSIONS}`,
       );
     keys.set(identity, key);
     const wrong = expected.find(({ value }, i) => value !== null && value !== public_inputs[i]);
     if (wrong !== undefined)
       throw new ProverError(
         "invalid-input",
-        `the public input ${wrong.name} has another value than the task expects`,
+        `the public input ${wrong.name} differs from the value that the task expects`,
       );
     // bb proves any witness, and a pool that delivers invalid proofs is paused.
     if ((job.verify ?? task_files?.witness !== undefined) && !(await bb.verifies()))

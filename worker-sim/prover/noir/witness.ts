@@ -79,12 +79,12 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
     const error = thrown as ExecutionError;
     if (oracle !== undefined)
       throw refusal(
-        `the program calls the oracle ${oracle}, which a pool cannot answer: send the file witness`,
+        `the program calls the oracle ${oracle}, which pools don't support. Calculate the witness yourself, and send it as a file named witness`,
       );
     if (error.message.startsWith("Failed to deserialize"))
       throw new ProverError(
         "key-mismatch",
-        `noir_js cannot read a program of Noir ${program.noir_version}. ${VERSIONS}`,
+        `noir_js cannot read a program compiled by Noir ${program.noir_version}. ${VERSIONS}`,
       );
     // noir_js gives this field to each error of the program. Other errors come from its WebAssembly.
     if (!("rawAssertionPayload" in error))
@@ -100,7 +100,7 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
 export async function writeNoirWitness(job: ThreadJob, path: string, witness_file: string): Promise<void> {
   const { circuit, input, task_files, expected = [] } = job;
   const refusal = (reason: string) =>
-    new ProverError("invalid-input", `the circuit ${circuit} has no witness for it: ${reason}`);
+    new ProverError("invalid-input", `${circuit} rejected the input: ${reason}`);
   try {
     const program = await readProgram(path);
     const file =
@@ -113,7 +113,7 @@ export async function writeNoirWitness(job: ThreadJob, path: string, witness_fil
     const stated = expected.slice(expected.length - returned.length).map(({ value }) => value);
     for (const pinned of [stated, ...given])
       if (pinned.some((word, i) => word !== null && BigInt(word) !== returned[i]))
-        throw refusal("the program returns another value than the task expects");
+        throw refusal("the program's return value differs from the one that the task expects");
     await writeFile(witness_file, witness, { mode: 0o600 });
   } catch (error) {
     throw error instanceof InvalidField ? refusal(error.message) : error;

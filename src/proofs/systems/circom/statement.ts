@@ -75,8 +75,7 @@ export function circuitStatement(
   const pinned = pinnedValues(signals, isCircom ? unrounded(expect, "expect") : withQuotedIntegers(expect));
   const warnings = [...blankWarnings(input, signals)];
   const elements = (field: string, values: readonly Literal[] | undefined): readonly string[] => {
-    if (values === undefined)
-      throw new InvalidField(field, "is missing: it is a public input of the circuit");
+    if (values === undefined) throw new InvalidField(field, whyMissing(field, input));
     if (values.some((value) => exceedsField(value, order))) {
       warnings.push(
         `${field} is outside the field, so it was reduced modulo the field order, as circom does`,
@@ -101,6 +100,14 @@ function unrounded(values: unknown, field = "input"): unknown {
 }
 
 /** Private values are left to the pool: a command that proves the circuit may have a format of its own. */
+/** Some clients add the `input` wrapper themselves, so users who add it too are missing every public input. */
+function whyMissing(field: string, input: unknown): string {
+  const name = rootOf(field.slice("input.".length));
+  return Object.hasOwn(Object(Object(input).input), name)
+    ? `is missing, because the signals are wrapped in "input" twice; remove one wrapper, so that the request is {"input":{"${name}":…}}`
+    : "is missing: it is a public input of the circuit";
+}
+
 function inputValues({ signals }: KeyedDefinition, input: unknown): SignalValues {
   const roots = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => rootOf(name)));
   const replaced = signals.find(({ from }) => from === "context")?.name;

@@ -5,13 +5,12 @@ import { Malformed } from "../../malformed.ts";
 import type { ProofSystem, ProverOutput } from "../system.ts";
 import { checkSignals, definitionOf, type KeyedDefinition, type KeyedSchema, orIssue } from "./definition.ts";
 import { curveOf, keyVerifier, type Protocol, verifyingPart } from "./protocol.ts";
+import { NO_SETUP } from "./setup-warning.ts";
 import { circuitStatement, integerInput, signalDifference } from "./statement.ts";
 
 const UNBOUND =
   "No public signal comes from the input, so a prover could prove a different input. Use a circuit with a public input, " +
   "or pin the signals that depend on the input with `expect` in each task.";
-const NO_SETUP =
-  "Whoever generated these keys may be able to forge proofs, and their origin isn't recorded in `setup`.";
 /** This capability needs no announcement, because workers proved it before capabilities existed. */
 const IMPLIED = "groth16-bn128";
 

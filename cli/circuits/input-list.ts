@@ -1,0 +1,37 @@
+/** Reads a circuit's input list from its `.sym` file. The list is optional, so nothing here fails a registration. */
+import { commandLine } from "../../process/installation.ts";
+import type { Client } from "../../src/client/index.ts";
+import type { ListedInput } from "../../src/proofs/input-list.ts";
+import { inputList } from "../../src/proofs/systems/circom/definition.ts";
+import { RULE } from "../../src/state-machine/rules.ts";
+import type { Calculator } from "../../worker-sim/prover/calculator.ts";
+import { readSymbols, sizeOf } from "./signals.ts";
+
+/** Returns undefined unless the file lists exactly the calculator's inputs, and a cluster would accept the list. */
+export async function readInputList(
+  file: string,
+  publicCount: number,
+  calculator: Calculator,
+): Promise<ListedInput[] | undefined> {
+  try {
+    const { public_names, others } = await readSymbols(file, publicCount, calculator.input_size);
+    const counts = new Map<string, number>();
+    for (const name of public_names.values()) counts.set(name, (counts.get(name) ?? 0) + 1);
+    const locate = calculator.locator(0);
+    const inputs = [...counts, ...others].flatMap(([name, count]) => {
+      const found = locate(name);
+      return found !== undefined && count === (found.count ?? count) ? { name, count } : [];
+    });
+    return sizeOf(inputs) === calculator.input_size ? inputList.safeParse(inputs).data : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns a warning if the list must be left out. Until an upgrade is finalized, an older router might reject it. */
+export async function whyNotStored(client: Client): Promise<string | undefined> {
+  // If the cluster is unreachable, the registration itself will report that.
+  const health = await client.health().catch(() => undefined);
+  if (health?.raft === undefined || (health.raft.rules ?? 1) >= RULE.inputLists) return undefined;
+  return `This cluster can't store the names of private inputs yet, so errors won't name a missing signal. After you have upgraded it and run \`${commandLine("cluster finalize")}\`, rerun this command to add them.`;
+}

@@ -1,0 +1,23 @@
+/** How to rerun a failed task on your own machine, as the CLI and the dashboard suggest it. */
+import { isProvedByPool } from "../proofs/systems/catalog.ts";
+import type { CircuitView } from "./circuits.ts";
+import type { TaskView } from "./tasks.ts";
+
+export const REPRODUCE_ROLE = "If the cluster uses tokens, this needs the operator role.";
+
+type Task = Pick<TaskView, "task_id" | "status" | "attempt" | "error" | "sealed_to">;
+
+export function hasFailedAttempt({ status, attempt = 0, error }: Task): boolean {
+  return (status === "failed" || status === "pending") && attempt > 0 && error !== undefined;
+}
+
+/** Returns the arguments for `troika`, or undefined if `pool --try` has nothing to reproduce. */
+export function reproduceArguments(task: Task, circuit: CircuitView | undefined): string | undefined {
+  if (!hasFailedAttempt(task) || circuit?.source !== "registered") return undefined;
+  const { system = "", artifacts = {}, witness_only } = circuit;
+  return [
+    `pool --try ${task.task_id}`,
+    ...(isProvedByPool(system, artifacts, witness_only) ? [] : ["--provers-file provers.json"]),
+    ...(task.sealed_to === undefined ? [] : ["--identity KEY_FILE"]),
+  ].join(" ");
+}

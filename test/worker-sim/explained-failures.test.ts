@@ -1,0 +1,157 @@
+/** The mistakes that developers make with a new circuit, and what the CLI, a real cluster and a pool tell them. */
+import { globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { tryEntry } from "../../cli/commands/pool-try.ts";
+import { seal } from "../../src/client/sealed.ts";
+import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
+import { troika } from "../cli/in-process.ts";
+import { startFileServer } from "./artifacts/file-server.ts";
+import { startPool } from "./own-pool.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "troika explained "));
+const at = (name: string) => join(directory, name);
+const [mul, mul2, shapes] = [circuitFiles("mul"), circuitFiles("mul2"), circuitFiles("shapes")];
+let cluster: TestCluster;
+let pool: Awaited<ReturnType<typeof startPool>>;
+let recipient: string;
+
+const add = (name: string, wasm: string, zkey: string, ...flags: readonly string[]) =>
+  troika("circuits", "add", name, "--wasm", wasm, "--zkey", zkey, ...flags);
+
+async function finished(circuit: string, body: object) {
+  const { task_id } = await cluster.client.tasks.submit(circuit, body);
+  return cluster.client.tasks.wait(task_id);
+}
+
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", directory);
+  recipient = (await troika("key", at("pool.key"))).output.trim();
+  writeFileSync(at("input.json"), JSON.stringify(CIRCUITS.mul.input));
+  await add("mul", mul.wasm, mul.zkey);
+  await add("stale", mul2.wasm, mul.zkey);
+  await add("shapes", shapes.wasm, shapes.zkey);
+  pool = await startPool(cluster.url, { ARTIFACTS_DIR: at("cache"), TROIKA_IDENTITY_FILE: at("pool.key") });
+});
+
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  await pool.stop();
+  await cluster.close();
+  rmSync(directory, { recursive: true });
+});
+
+test("an input list is shown only on request, and survives an export and import", async () => {
+  expect((await troika("circuits", "show", "shapes")).output).toMatch(/^inputs .*m\[4\].*hidden/ms);
+  const { circuits } = cluster.client;
+  expect(JSON.stringify([await circuits.get("mul"), await circuits.list()])).not.toContain('"inputs"');
+  const copy = await startCluster({ variables: { REPLICAS: "1" } });
+  onTestFinished(() => copy.close());
+  await troika("backup", at("backup"));
+  await troika("import", at("backup"), "--url", copy.url);
+  expect(await copy.client.circuits.get("mul", { inputs: true })).toMatchObject({
+    inputs: [{ name: "p" }, { name: "s" }],
+  });
+});
+
+test("a missing or misspelled private signal is named", async () => {
+  expect((await finished("mul", { input: { p: 2 } })).error).toMatch(
+    /^invalid-input: .*missing "s".*p and s/,
+  );
+  const { s, ...others } = CIRCUITS.shapes.input;
+  expect((await finished("shapes", { input: others })).error).toContain('missing "s".');
+  expect((await finished("shapes", { input: { ...others, S: s } })).error).toContain('Did you mean "s"?');
+});
+
+test("an input without its wrapper, or with two, is shown the expected shape", async () => {
+  const { input } = CIRCUITS.mul;
+  await expect.soft(finished("mul", input)).rejects.toThrow('{"input":{"p":…}}');
+  await expect(finished("mul", { input: { input } })).rejects.toThrow(/twice.*\{"input":\{"p":…\}\}/);
+});
+
+test("a failed constraint points to pool --try, which prints log() and saves only an unsealed input", async () => {
+  const input = { p: 2, s: 13 };
+  const saved = () => globSync("troika-try-*/*", { cwd: directory }).map(at);
+  const printed: string[] = [];
+  async function tryTask(subject: string): Promise<void> {
+    using _log = vi.spyOn(console, "log").mockImplementation((line) => printed.push(line));
+    using _error = vi.spyOn(console, "error").mockImplementation((line) => printed.push(line));
+    const env = { ...process.env, TROIKA_IDENTITY_FILE: at("pool.key") };
+    await expect(tryEntry(env, { subject, input: undefined, files: {} })).rejects.toThrow("Assert Failed");
+  }
+
+  const sealed = await finished("mul", await seal("mul", { input }, { recipient, public: ["p"] }));
+  await tryTask(sealed.task_id);
+  expect(printed.splice(0)).toContain("  s is 13");
+  expect(saved()).toEqual([]);
+
+  const task = await finished("mul", { input });
+  expect(task.error).toContain("template T, line 2");
+  const hint = new RegExp(`pool --try ${task.task_id}.*operator`);
+  await expect(troika("watch", task.task_id)).rejects.toThrow(hint);
+  expect((await troika("tasks", task.task_id)).output).toMatch(hint);
+  await tryTask(task.task_id);
+  const [path = ""] = saved();
+  expect(printed.join("\n")).toContain(path);
+  expect(JSON.parse(readFileSync(path, "utf8"))).toEqual(input);
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+  expect(JSON.stringify([task, pool.log])).not.toContain("s is 13");
+});
+
+test("tasks of an old wasm with a new zkey fail as wasm-mismatch, even when sealed", async () => {
+  const sealed = await seal("stale", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
+  const bodies = [sealed, ...[4, 5, 6].map((s) => ({ input: { p: 2, s } }))];
+  for (const task of await Promise.all(bodies.map((body) => finished("stale", body))))
+    expect(task).toMatchObject({
+      status: "failed",
+      error: expect.stringMatching(/^wasm-mismatch: .*don't match/),
+    });
+  expect(await finished("mul", { input: CIRCUITS.mul.input })).toMatchObject({ status: "completed" });
+  await expect(add("tried", mul2.wasm, mul.zkey, "--try", at("input.json"))).rejects.toThrow("don't match");
+});
+
+test("if a prover can't say why it has no proof, the waiting reason lists the witness and the files", async () => {
+  const { circuits, tasks, workers } = cluster.client;
+  const [labels, worker_id, boot_id] = [{ prover: "own" }, "own", "boot"];
+  await workers.register({
+    worker_id,
+    boot_id,
+    labels,
+    max_concurrent_tasks: 1,
+    circuits: [await circuits.get("mul")],
+  });
+  const { task_id } = await tasks.submit("mul", { input: { p: 7, s: 7 }, requires: labels });
+  const [lease] = await workers.pull(worker_id, { boot_id, max: 1, wait: 10 });
+  await workers.fail(lease?.lease_id ?? "", {
+    worker_id,
+    error_code: "no-proof",
+    message: "none",
+    retryable: true,
+  });
+  expect((await tasks.get(task_id)).waiting?.reason).toMatch(/wrong witness.*registered files/);
+});
+
+test("circuits add --try rejects URLs that fetch can download but a pool can't", async () => {
+  const server = await startFileServer();
+  onTestFinished(server.close);
+  const key = readFileSync(mul.zkey);
+  server.files.set("/0", key);
+  server.answer = (path, response) => {
+    if (path === "/gzip") response.writeHead(200, { "content-encoding": "gzip" }).end(gzipSync(key));
+    else if (path !== "/0") response.writeHead(302, { location: `/${Number(path.slice(1)) - 1}` }).end();
+    return path !== "/0";
+  };
+  const tryUrl = (path: string) =>
+    add("served", mul.wasm, server.url + path, "--try", at("input.json"), "--dry-run");
+  await expect(tryUrl("/gzip")).rejects.toThrow("Content-Encoding: gzip");
+  await expect(tryUrl("/9")).rejects.toThrow("redirects");
+  expect((await tryUrl("/1")).output).not.toContain("private address");
+  // A pool that has a token doesn't trust loopback addresses.
+  vi.stubEnv("TROIKA_TOKEN", "any");
+  onTestFinished(() => void vi.stubEnv("TROIKA_TOKEN", undefined));
+  expect((await tryUrl("/1")).output).toContain("private address");
+});
