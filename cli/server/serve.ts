@@ -14,7 +14,7 @@ import {
   readVariables,
 } from "../host-settings/settings.ts";
 import { refuseRootIn } from "../system/ownership.ts";
-import { portStateBy } from "../system/ports.ts";
+import { portState, portStateBy } from "../system/ports.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 import { writeWorker } from "../worker/worker.ts";
 import { askOwn, type OwnReplica } from "./ask-host.ts";
@@ -36,15 +36,26 @@ const ANSWER_MS = 2_000;
 const PAUSE_MS = 100;
 
 /** After a restart, the former process may still finish its requests. */
-async function requireFreeAddresses({ public: url, peers, replica }: HostSettings): Promise<void> {
+async function requireFreeAddresses(
+  { public: url, peers, replica }: HostSettings,
+  hasIpv6: boolean,
+): Promise<void> {
   const deadline = Date.now() + GRACE_MS + MARGIN_MS;
   for (const address of [url, peers[replica] ?? ""]) {
-    const { host, port } = listeningAt(address);
+    const { host, port } = listeningAt(address, hasIpv6);
     const state = await portStateBy(deadline, port, host.replace(/^\[(.*)\]$/, "$1"));
     if (state === "no-such-address")
-      throw new Problem(`${host} is not an address of this machine: give its own one to \`hosts init\`.`);
-    if (state === "forbidden") throw new Problem(`This account may not use port ${port}.`);
-    if (state === "in-use") throw new Problem(`Port ${port} of ${host} is in use by another program.`);
+      throw new Problem(
+        `${host} is not an address of this machine. Check that this is the directory of the right host. If the address has changed, see docs/reference/hosts.md#change-addresses.`,
+      );
+    if (state === "forbidden")
+      throw new Problem(
+        `This user isn't allowed to listen on port ${port}. Use a port above 1023, or grant CAP_NET_BIND_SERVICE.`,
+      );
+    if (state === "in-use")
+      throw new Problem(
+        `Port ${port} is already in use${host === "*" ? "" : ` on ${host}`}. Check whether this host is already running, or stop the other program.`,
+      );
   }
 }
 
@@ -81,11 +92,12 @@ export async function serve(directory: string): Promise<void> {
     say(
       `warning: ${noTokensWarning([settings.public, settings.from ?? settings.peers[settings.replica] ?? settings.public])}`,
     );
-  await requireFreeAddresses(settings);
+  const hasIpv6 = (await portState(0, "::")) !== "no-such-address";
+  await requireFreeAddresses(settings, hasIpv6);
   const store = await openHostStore(directory, variables);
   const worker = join(directory, "run");
   const wasm = await writeWorker(worker);
-  const options = { directory, settings, worker, wasm, variables, tokens: join(worker, "tokens") };
+  const options = { directory, settings, worker, wasm, variables, hasIpv6, tokens: join(worker, "tokens") };
   for (const warning of expiryWarnings(certificatesOf(options))) say(warning);
   const endWatch = watchTokens(file, options.tokens, say);
   const endSettingsWatch = watchSettings(file, variables, options.tokens, say);

@@ -32,6 +32,8 @@ export interface Hosts {
   readonly keyOf: (own: string, other: string) => string | undefined;
   /** When the first of this host's certificates ends, in seconds since 1970. Absent: the hosts do without TLS. */
   readonly certificate_expires?: number;
+  /** The path of that certificate in the host's directory, such as `tls/public.pem`. */
+  readonly certificate_file?: string | undefined;
 }
 
 /** Durations are milliseconds. */
@@ -281,7 +283,7 @@ function withDefaults(given: Variables): Configuration {
             keyOf: keysFrom(given),
             ...(given.CERTIFICATE_EXPIRES === undefined
               ? {}
-              : { certificate_expires: given.CERTIFICATE_EXPIRES }),
+              : { certificate_expires: given.CERTIFICATE_EXPIRES, certificate_file: given.CERTIFICATE_FILE }),
           },
         }),
     ...(given.DEPLOYMENT === undefined ? {} : { deployment: given.DEPLOYMENT }),

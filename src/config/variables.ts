@@ -189,6 +189,7 @@ export const variables = z.object({
   PEER_KEYS: peerKeys,
   PEER_SECRET: peerSecret,
   CERTIFICATE_EXPIRES: wholeNumber(0, 100_000_000_000, "seconds since 1970"),
+  CERTIFICATE_FILE: z.string().optional(),
   LOCAL_PORT_BASE: port,
   LAUNCHER_SECRET: launcherSecret,
   INVOCATION_MS: milliseconds(100, 600_000),

@@ -1,15 +1,18 @@
 /** `troika serve` ends after a fatal error, so that a supervisor notices, and never because of its log. */
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { readSettings } from "../../cli/host-settings/settings.ts";
+import { probe } from "../../cli/install/probe.ts";
 import { createIdentity } from "../../cli/system/x509.ts";
 import { troika } from "../cli/in-process.ts";
 import { event, eventually } from "../cluster/harness.ts";
 import { endsWithUs } from "../support/children.ts";
 import { machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
+import { hasCompiler } from "./clocked-host.ts";
 
 const TROIKA = join(import.meta.dirname, "../../cli/troika.js");
 const PATIENT = { timeout: 60_000 };
@@ -58,6 +61,30 @@ test("a host without a bucket needs no CA bundle", async () => {
       () => host.errors,
     );
   await expect.poll(status, PATIENT).toBe(200);
+});
+
+test("a host with a DNS name listens on IPv4 if the kernel has no IPv6", async ({ skip }) => {
+  skip(!hasCompiler, "needs Linux and cc");
+  const { directory, url } = await newHost("https");
+  const settings = { ...readSettings(directory), public: url.replace("127.0.0.1", "queue.example.com") };
+  writeFileSync(join(directory, "host.json"), JSON.stringify(settings));
+  await troika("token", "ops", "operator", "--file", join(directory, "variables.json"));
+  execFileSync("cc", [
+    "-shared",
+    "-fPIC",
+    "-o",
+    join(directory, "no-ipv6.so"),
+    join(import.meta.dirname, "no-ipv6.c"),
+  ]);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  // LD_PRELOAD can't contain a path with a space.
+  vi.stubEnv("LD_LIBRARY_PATH", directory);
+  vi.stubEnv("LD_PRELOAD", "no-ipv6.so");
+  const host = serve(directory);
+  const isReady = async () => (await probe(`${url}/readyz`)).status === 200;
+  await eventually("the host serves or exits", async () => host.exit !== undefined || isReady(), 90_000);
+  expect(host.exit, host.errors).toBeUndefined();
+  expect(host.errors).not.toContain("LD_PRELOAD");
 });
 
 test("the host ends if workerd never starts", async () => {

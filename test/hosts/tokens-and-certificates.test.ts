@@ -82,7 +82,7 @@ afterAll(async () => {
 test("the cluster warns of a certificate for clients that ends soon", async () => {
   const day = new Date(Date.now() + 10 * DAY_MS).toISOString().slice(0, 7);
   const warnings = async () => (await ask("/api/v1/cluster", "ops")).text();
-  await expect.poll(warnings, PATIENT).toContain(`expires on ${day}`);
+  await expect.poll(warnings, PATIENT).toContain(`tls/public.pem on coordinator-1 expires on ${day}`);
 });
 
 async function revokeByFile() {

@@ -66,11 +66,12 @@ function replicaOf(view: ReplicaView, engine: Engine): ReplicaReport["replica"] 
   const heardAt = follows === undefined ? 0 : peers.heardAt(follows);
   const { isolated, delay_ms, drop_rate } = fault;
   const disturbed = isolated || delay_ms > 0 || drop_rate > 0;
-  const { certificate_expires } = configuration.hosts ?? {};
+  const { certificate_expires, certificate_file } = configuration.hosts ?? {};
   return {
     node_id: name,
     version: configuration.version,
     address: engine.stateMachine.members.address(engine.id) ?? configuration.addresses.get(name),
+    certificate_file,
     certificate_expires:
       certificate_expires === undefined ? undefined : new Date(certificate_expires * 1_000).toISOString(),
     role: role === "pre-candidate" ? "candidate" : role,
