@@ -28,6 +28,8 @@ export interface HostOptions {
   readonly variables: Readonly<Record<string, string>>;
   /** The folder into which `watchTokens` writes. Without it, the tokens are those of `variables`. */
   readonly tokens?: string;
+  /** Whether the kernel supports IPv6. Defaults to true. */
+  readonly hasIpv6?: boolean;
 }
 
 interface HostProcessOptions extends HostOptions {
@@ -37,20 +39,30 @@ interface HostProcessOptions extends HostOptions {
   readonly say: (line: string) => void;
 }
 
+/** workerd opens an IPv6 socket for each of these hosts, and exits if it can't. */
+const IPV4_FALLBACKS: Readonly<Record<string, string>> = {
+  "*": "0.0.0.0",
+  "[::]": "0.0.0.0",
+  localhost: "127.0.0.1",
+};
+
 /**
  * The process listens on an IP address if the URL has one, and for `localhost` only on this machine, because the router may then trust
  * requests without a token. For another name it listens on all addresses, which is `*`: the name may resolve to another address on
  * this machine.
  */
-export function listeningAt(url: string): { readonly host: string; readonly port: number } {
+export function listeningAt(url: string, hasIpv6 = true): { readonly host: string; readonly port: number } {
   const { protocol, hostname, port } = new URL(url);
   const isAddress = hostname.startsWith("[") || isIP(hostname) !== 0;
   const host = isAddress ? hostname : isLoopback(hostname) ? "localhost" : "*";
-  return { host, port: Number(port || (protocol === "http:" ? "80" : "443")) };
+  return {
+    host: hasIpv6 ? host : (IPV4_FALLBACKS[host] ?? host),
+    port: Number(port || (protocol === "http:" ? "80" : "443")),
+  };
 }
 
-function listeningAddress(url: string): string {
-  const { host, port } = listeningAt(url);
+function listeningAddress(url: string, { hasIpv6 }: HostOptions): string {
+  const { host, port } = listeningAt(url, hasIpv6);
   return `${host}:${port}`;
 }
 
@@ -69,7 +81,9 @@ function publicTls({ settings, directory, worker }: HostOptions): TlsFiles | und
   }));
   const { key, certificate } = files.find((pair) => Object.values(pair).every(existsSync)) ?? {};
   if (key === undefined || certificate === undefined)
-    throw new Problem(`${directory}/tls has no certificate for ${settings.public}.`);
+    throw new Problem(
+      `${directory}/tls is missing host.pem or host.key. Rerun \`troika hosts install\`, or copy them from the directory that \`troika hosts init\` wrote.`,
+    );
   return { key: relative(worker, key), certificate: relative(worker, certificate) };
 }
 
@@ -99,9 +113,9 @@ function copyServedCertificate(options: HostOptions): {
 
 function socketsOf(options: HostOptions, clientTls = publicTls(options)): readonly WorkerdSocket[] {
   const { public: url, peers, replica } = options.settings;
-  const peerAddress = listeningAddress(peers[replica] ?? "");
+  const peerAddress = listeningAddress(peers[replica] ?? "", options);
   return [
-    { name: "public", address: listeningAddress(url), tls: clientTls },
+    { name: "public", address: listeningAddress(url, options), tls: clientTls },
     { name: "peers", address: peerAddress, entrypoint: "PeerEntrance", tls: peerTls(options) },
   ];
 }
@@ -112,10 +126,13 @@ export function certificatesOf(options: HostOptions): readonly string[] {
   return [...new Set(used)].map((path) => join(options.worker, path));
 }
 
-/** Returns when the host's first certificate expires, in seconds since 1970, or an empty text if it has none. */
-function certificateExpires(options: HostOptions): string {
-  const ends = certificatesOf(options).map(expiryOf);
-  return ends.length === 0 ? "" : String(Math.max(0, Math.floor(Math.min(...ends) / 1_000)));
+/** Tells the Worker which of the host's certificates expires first, and when. */
+function expiryVariables(options: HostOptions): Readonly<Record<string, string>> {
+  const [first] = certificatesOf(options).toSorted((one, other) => expiryOf(one) - expiryOf(other));
+  return {
+    CERTIFICATE_EXPIRES: first ? String(Math.max(0, Math.floor(expiryOf(first) / 1_000))) : "",
+    CERTIFICATE_FILE: first ? relative(options.directory, first) : "",
+  };
 }
 
 /** The number of replicas that bootstrap the group. It is odd: with an even number of hosts, one was added later through the API. */
@@ -148,7 +165,7 @@ export function writeConfiguration(options: HostOptions): string {
       HOST_CLIENT_URLS: ownClientUrls(settings, served.publicPem).join(","),
       PEERS: peersOf(new Map(places)),
       PEER_KEYS: peersOf(new Map(Object.entries(keys))),
-      CERTIFICATE_EXPIRES: certificateExpires(options),
+      ...expiryVariables(options),
     },
     hostNetwork: { tls: peerTls(options) },
   });

@@ -137,7 +137,7 @@ test(
 
     const file = join(root, "tokens.json");
     const created = await troika("token", "ops", "operator", "--file", file);
-    expect(created.errors).toContain("an upload of this file replaces them all");
+    expect(created.errors).toContain("this file replaces them all");
     expect((await troika("token", "leaked", "prover", "--file", file)).errors).not.toContain("warning");
     const { errors } = await troika("token", "leaked", "--revoke", "--file", file);
     const start = calls.length;

@@ -118,7 +118,7 @@ test("a host behind NAT listens on its own addresses, and its certificate and cr
     "--public-name",
     "203.0.113.7",
   ];
-  await expect(troika(...init)).rejects.toThrow("Clients need tokens");
+  await expect(troika(...init)).rejects.toThrow("needs an operator token");
   await troika("token", "ops", "operator", "--file", at("variables.json"));
   await troika(...init, "--variables", at("variables.json"));
   expect(listeningAt(readSettings(host).public).host).toBe("0.0.0.0");
@@ -158,9 +158,9 @@ test("`token --out` takes the address of another cluster, and makes no token tha
   await token("a", "prover", "--circuits", "range-*", "--out", at("a"), ...url);
   expect(readFileSync(at("a/url"), "utf8")).toBe("https://troika.example");
   const before = contentsOf(machine.root);
-  await expect(token("b", "prover", "--out", at("b"))).rejects.toThrow("add --url");
-  await expect(token("b", "prover", "--out", at("a"), ...url)).rejects.toThrow("specify a new directory");
-  await expect(token("b", "prover", "--out", at("no/b"), ...url)).rejects.toThrow("cannot be written");
+  await expect(token("b", "prover", "--out", at("b"))).rejects.toThrow("Add --url");
+  await expect(token("b", "prover", "--out", at("a"), ...url)).rejects.toThrow("a new directory");
+  await expect(token("b", "prover", "--out", at("no/b"), ...url)).rejects.toThrow("doesn't exist");
   expect(contentsOf(machine.root)).toEqual(before);
   expect(JSON.parse((await token("--list", "--json")).output)).toEqual({
     tokens: [{ name: "a", role: "prover", circuits: ["range-*"] }],
