@@ -30,10 +30,10 @@ test("a replica is added, promoted, made the leader and removed", async () => {
 });
 
 test.each([
-  [["add", "host-4"], /host-4 was not added: .*like coordinator-4/],
+  [["add", "host-4"], /coordinator-4.*host-4 was not added/s],
   [["add", "coordinator-5", "--address", "10.0.0.9"], /must be the https URL of a host/],
   [["add", "coordinator-1"], /coordinator-1 is already a voter/],
-  [["promote", "coordinator-7"], /coordinator-7 was not promoted: .*not a member/],
+  [["promote", "coordinator-7"], /not a member.*coordinator-7 was not promoted/s],
   [["promot", "coordinator-1"], /Did you mean promote\?/],
 ])("cluster %j says what is wrong", async (args, message) => {
   await expect(output(...args)).rejects.toThrow(message);

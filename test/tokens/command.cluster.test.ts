@@ -183,7 +183,7 @@ test("a rotation of the variable's last operator says that it needs a quorum fro
 
 test("without a cluster, and on one without tokens, the command points to --file", async (context) => {
   vi.stubEnv("TROIKA_URL", "");
-  await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("token with --file");
+  await expect(token("a", "operator", "--state", at("none"))).rejects.toThrow("use --file");
   const open = await ownCluster(context, { variables: { REPLICAS: "1" } });
   await expect(token("a", "operator", "--url", open.url)).rejects.toThrow("has no TROIKA_TOKENS");
 });
