@@ -34,7 +34,7 @@ describe("what is wrong with a request", () => {
     [submissionOptions, { priority: 1.5 }, "priority must be an integer"],
     [submissionOptions, { priority: 101 }, "priority must be at most 100"],
     [submissionOptions, { tags: ["a", 1] }, "tags[1] must be a string"],
-    [submissionOptions, { tags: [""] }, "tags[0] must have at least 1 characters"],
+    [submissionOptions, { tags: [""] }, "tags[0] must have at least 1 character"],
     [submissionOptions, { delay_ms: -5 }, "delay_ms must be at least 0"],
     [
       submissionOptions,
@@ -79,7 +79,7 @@ describe("what is wrong with a request", () => {
     [
       eventSubmission,
       { event: { Critical: { ScoreUpdate: { player_id: 1, score: "high", timestamp: 1 } } } },
-      "event.Critical.ScoreUpdate.score must be a number",
+      "event.Critical.ScoreUpdate.score must be a number, not a string",
     ],
   ] as const)("for %#: %j", (schema, value, detail) => {
     expect(errors(schema, value).map(([, text]) => text)).toContain(detail);

@@ -68,7 +68,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
 
   test.for(["circuits", "tasks?tag=night"])("#/%s has the error, and no time left", async (view) => {
     await page.goto(`/dashboard#/${view}`);
-    await page.getByText(`waits for a repair: ${ERROR}`).waitFor();
+    await page.getByText(`waiting for a worker to be fixed: ${ERROR}`).waitFor();
     expect(await page.locator("main").textContent()).not.toMatch(/about .* left/);
   });
 
@@ -83,7 +83,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
 
   test("the pool and the worker of its command are failing", async () => {
     await page.goto("/dashboard#/provers");
-    await page.getByText("It has ended 10 of these tasks").waitFor();
+    await page.getByText("10 of these tasks failed permanently").waitFor();
     expect(await page.locator("tbody .status").allInnerTexts()).toEqual(["Failing", "Active", "Failing"]);
   });
 

@@ -96,7 +96,9 @@ test("a cluster without room for files says so, until there is room again", asyn
   const { url } = await single(context, { MAX_FILES: "2", FILE_STORAGE_MB: "1" });
   const { files } = createClient({ url });
   await files.upload(new Uint8Array(600_000));
-  expect((await check(url)).output).toContain("warning: files of more than 400000 bytes are rejected");
+  expect((await check(url)).output).toContain(
+    "warning: file storage is almost full, so files larger than 400000 bytes are rejected",
+  );
   const { file_id } = await files.upload(new Uint8Array(1));
   await expectNamed(url, "MAX_FILES");
   await files.delete(file_id);

@@ -298,7 +298,7 @@ test("what cannot be sealed is refused with the reason, and a mistake sends no s
   const refused: readonly (readonly [string, object, RegExp])[] = [
     ["merkle", { input: { leaves: ["0x1"] }, sealed }, /only for registered circuits/],
     ["bound", { sealed }, /context signal/],
-    ["echo", { sealed, after: { a: crypto.randomUUID() } }, /does not go with after/],
+    ["echo", { sealed, after: { a: crypto.randomUUID() } }, /be combined with after/],
     ["echo", { sealed: { recipient, envelope: "{}" } }, /armored age file/],
     ["strict", { input: {} }, /only sealed tasks/],
   ];

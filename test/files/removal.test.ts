@@ -196,6 +196,6 @@ test("cluster warns at once when the key may not delete", async () => {
   await removeTask((await as("ann").tasks.submit("job", { files: { file } })).task_id);
   await expect
     .poll(async () => (await cli("ann", "cluster")).output, PATIENT)
-    .toMatch(/warning: the store has failed to remove .*403 AccessDenied/);
+    .toMatch(/warning: the file store failed to remove .*403 AccessDenied/);
   expect(await as("root").metrics()).toMatch(/^troika_undeleted_files [1-9]/m);
 });

@@ -35,7 +35,7 @@ const WHOLE = [{ name: "o" }, { name: "p", from: "input", count: 2 }];
 test.each([
   [{ p: { x: 1, y: 2 }, "p.x": 3 }, FIELDS, "input.p.x", "given twice"],
   [{ p: [1, 2], "p.x": 3 }, FIELDS, "input.p.x", "given twice"],
-  [{ p: [1, 2, 3] }, FIELDS, "input.p", "does not have 2 numbers"],
+  [{ p: [1, 2, 3] }, FIELDS, "input.p", "needs 2 values"],
   [{ p: { x: 1 } }, FIELDS, "input.p.y", "is missing"],
   [{ p: { y: 2, x: 1 } }, WHOLE, "input.p", "must be a number or a flat list"],
 ])("the bus %j is not guessed", (input, signals, field, detail) => {

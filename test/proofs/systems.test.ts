@@ -107,7 +107,7 @@ describe.each(SCHEMES)("$protocol on $curve", (scheme) => {
         expect(verdict(made.proof, made.public_inputs.with(i, String(other)))).toContain(reason);
       }
     }
-    expect(verdict(made.proof, [...made.public_inputs, "0"])).toContain("not a list of 2");
+    expect(verdict(made.proof, [...made.public_inputs, "0"])).toContain("a list of length 2");
   });
 
   test("degenerate keys are refused", () => {
@@ -194,7 +194,7 @@ describe.each(SCHEMES.filter(({ protocol }) => protocol === "groth16"))(
       expect(keyVerdict(made, { ...made.verifying_key, commitmentKey: [Ar] })).toContain(
         "key has gnark commitments",
       );
-      expect(judge(made)({ ...proof, Commitments: [Ar] })).toContain("Commitments is not a list of 0");
+      expect(judge(made)({ ...proof, Commitments: [Ar] })).toContain("Commitments is not a list of length 0");
       expect(judge(made)({ ...proof, Ar: { ...Ar, Z: [] } })).toContain("has fields other than X and Y");
     });
   },

@@ -72,6 +72,6 @@ function coordinates({ Fp }: Curve, value: unknown, name: string): Fp2 {
 
 function list(value: unknown, length: number, name: string): readonly unknown[] {
   if (!Array.isArray(value) || value.length !== length)
-    throw new Malformed(`${name} is not a list of ${length} items`);
+    throw new Malformed(`${name} is not a list of length ${length}`);
   return value;
 }

@@ -134,7 +134,9 @@ describe.each(
     expect(said(verify({ proof: `${proof}00` }))).toContain("1 trailing byte");
     const name = made.system === "groth16" ? "Commitments" : "Bsb22Commitments";
     const more = [...(made.proof[name] as unknown[]), { X: 1, Y: 2 }];
-    expect(said(verify({ ...made.proof, [name]: more }))).toBe(`${name} is not a list of ${more.length - 1}`);
+    expect(said(verify({ ...made.proof, [name]: more }))).toBe(
+      `${name} is not a list of length ${more.length - 1}`,
+    );
     expect(said(verify({ ...made.proof, more: 1 }))).toContain("has fields other than");
   });
 });
@@ -197,7 +199,7 @@ describe("a Groth16 key with commitments", () => {
     expect(changed({ CommitmentKeys: keys.with(2, { ...first, G: second.GSigmaNeg }) })).toContain(
       "does not match the first",
     );
-    expect(changed({ CommitmentKeys: keys.slice(1) })).toContain("CommitmentKeys is not a list of 3");
+    expect(changed({ CommitmentKeys: keys.slice(1) })).toContain("CommitmentKeys is not a list of length 3");
     // The first commitment can name the three signals, and not its own hash.
     for (const wires of [[0], [4], ["1"], 1])
       expect(changed({ PublicAndCommitmentCommitted: [wires, [], []] })).toContain("wires from 1 to 3");

@@ -52,7 +52,7 @@ const [first = "", second = ""] = evm.public_inputs;
 const word = (value: string): string => BigInt(value).toString(16).padStart(64, "0");
 
 test.each([
-  ["a word more", { proof: { proof: hex + word("0") } }, /4576 bytes.*has 4544.*bb 5\.0\.0.*bb 4/],
+  ["a word more", { proof: { proof: hex + word("0") } }, /4576 bytes.*are 4544.*bb 5\.0\.0.*bb 4/],
   ["another target", { proof: recorded("evm-no-zk").proof }, /3904 bytes.*target evm/],
   [
     "a public input moved into it",
@@ -109,7 +109,7 @@ test.each([
     { verifying_key: `${key.slice(0, 130)}${word("1")}${key.slice(194)}` },
     /different version of bb.*bb 4/,
   ],
-  ["a key of another target", { target: "noir-recursive" }, /1888 bytes.*has 3680/],
+  ["a key of another target", { target: "noir-recursive" }, /1888 bytes.*requires 3680/],
   ["a damaged key", { verifying_key: withWordChanged(key, 5) }, /point 1 of the key is not on the curve/],
   ["the ABI of another program", returning(fields(2)), /has 2 public inputs, but the ABI has 3/],
   ["too many public inputs", returning(fields(2 ** 32)), /the limit is 4096/],

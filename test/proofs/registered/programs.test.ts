@@ -131,7 +131,7 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
       const relabelled = { seal: `0x${selector}${seal.slice(10)}`, journal };
       const both = registeredVerifier(define({ system: "risc0", image_id, versions: [version, other] }));
       expect(reasonOf(both(UNPINNED, { proof: relabelled }))).toBe(NO_PAIRING);
-      expect(reasonOf(verify(UNPINNED, { proof: relabelled }))).toContain(`is of RISC Zero ${other}`);
+      expect(reasonOf(verify(UNPINNED, { proof: relabelled }))).toContain(`comes from RISC Zero ${other}`);
     }
   });
 
@@ -262,9 +262,9 @@ test("a malformed submission is refused with a reason, and 256 kB of public valu
     [{ proof, public_values: 7 }, "public_values must be a string that starts with 0x"],
     [{ proof, public_values: "0x1" }, "public_values must have an even number of hexadecimal digits"],
     [{ proof, public_values: "0xzz" }, "public_values must have an even number of hexadecimal digits"],
-    [{ proof: proof + "00".repeat(1_000), public_values: "0x" }, "proof has more than 1024 bytes"],
+    [{ proof: proof + "00".repeat(1_000), public_values: "0x" }, "proof is longer than 1024 bytes"],
     [{ proof: "0x43", public_values: "0x" }, "unknown selector 0x43"],
-    [{ proof, public_values: `${largest}00` }, "public_values has more than 256000 bytes"],
+    [{ proof, public_values: `${largest}00` }, "public_values is longer than 256000 bytes"],
     [{ proof, public_values: largest }, NO_PAIRING],
   ] as const) {
     expect(reasonOf(verify(UNPINNED, { proof: submitted }))).toContain(reason);

@@ -64,7 +64,7 @@ export function RunProgress({ tag }: { readonly tag: string }) {
           </a>
         ))}
       </p>
-      {repair && <p class="note failed">The run {repairText(repair)}</p>}
+      {repair && <p class="note failed">The run is {repairText(repair)}</p>}
       {!run.whole && (
         <p class="actions muted">
           Older tasks may have this tag, too. <Button onClick={searchFurther}>Count more</Button>

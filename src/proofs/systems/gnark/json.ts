@@ -14,7 +14,7 @@ export const fieldsOf = (value: unknown): Fields => (isObject(value) ? value : {
 export function listOf(value: unknown, name: string, length: number): readonly unknown[] {
   const list = value ?? [];
   if (Array.isArray(list) && list.length === length) return list;
-  throw new Malformed(`${name} is not a list of ${length} items`);
+  throw new Malformed(`${name} is not a list of length ${length}`);
 }
 
 /** Short numbers have no quotes. Anything else is returned as it is, for the checks that follow. */
