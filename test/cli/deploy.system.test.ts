@@ -129,7 +129,7 @@ describe("npm run deploy", () => {
       asked: ["/api/v1/session"],
       sent: 0,
       problem: expect.stringContaining(
-        "--rolling needs an operator's token, and TROIKA_TOKEN has the role submitter",
+        "--rolling requires an operator token, but yours has the submitter role",
       ),
     });
   });
@@ -139,8 +139,8 @@ describe("npm run deploy", () => {
   };
   const unauthorized = { code: "unauthorized", detail: "this deployment needs a token", retryable: false };
   test.each([
-    ["in several scripts", 200, separate, /are in several scripts.*: add --rolling/],
-    ["that needs a token", 401, unauthorized, /there is a cluster at .* set TROIKA_TOKEN/],
+    ["in several scripts", 200, separate, /are in several scripts.* add --rolling/],
+    ["that needs a token", 401, unauthorized, /requires a valid token.* set TROIKA_TOKEN/],
   ])(`-- ${SKIP_FLAG} does not separate the replicas of a cluster %s`, async (_, status, body, problem) => {
     const refused = { asked: ["/api/v1/cluster"], sent: 0, problem: expect.stringMatching(problem) };
     expect(await deployTo({ status, body }, SKIP_FLAG)).toEqual(refused);
@@ -164,13 +164,13 @@ describe("npm run deploy", () => {
     rules: RULES_VERSION,
   };
   test.each<[Partial<RunningVersions>, RegExp]>([
-    [{ tables: 1 }, /version of its tables is 1, and this code supports 2 to 3: export the data from/],
-    [{ tables: 4 }, /version of its tables is 4, .*: this checkout is older than the running code/],
-    [{ log: 3 }, /version of its log is 3, .*: this checkout is older/],
-    [{ rules: RULES_VERSION + 1 }, /version of its rules is \d+, .*: this checkout is older/],
+    [{ tables: 1 }, /version 1 for its tables, .* 2 to 3.* export the data from/],
+    [{ tables: 4 }, /version 4 for its tables, .* release is older/],
+    [{ log: 3 }, /version 3 for its log, .* release is older/],
+    [{ rules: RULES_VERSION + 1 }, /state machine version is \d+, .* release is older/],
     [
       { messages: 1 },
-      /update all replicas at the same time with --durable-objects-code-update-mode immediate/,
+      /Update all replicas at the same time with --durable-objects-code-update-mode immediate/,
     ],
   ])("has a sentence against a group with %j", (versions, sentence) => {
     expect(obstacleTo({ ...current, ...versions }, false)).toMatch(sentence);
@@ -194,10 +194,10 @@ describe("npm run deploy", () => {
   const tokens = JSON.stringify([{ name: "a", role: "operator", sha256: "0".repeat(64) }]);
   test.each([
     [{ FAULTS: "on" }, /^FAULTS is on, so clients could stop replicas/],
-    [{ BENCH: "on" }, /^BENCH is on, so the coordinator would accept empty proofs/],
+    [{ BENCH: "on" }, /^BENCH is on, so the cluster would accept empty proofs/],
     [{ REPLICAS: "4" }, 'REPLICAS is "4", but it must be 1, 3, 5 or 7.'],
     [{ LOCATION_HINTS: "weur,eeur" }, /one for each replica \(REPLICAS is 3\)/],
-    [{ TROIKA_TOKENS: tokens }, /^TROIKA_TOKENS is a variable, and it must be a secret/],
+    [{ TROIKA_TOKENS: tokens }, /^TROIKA_TOKENS must be a secret/],
   ])("has a sentence against %j", (variables, sentence) => {
     expect(() => checked(variables)).toThrow(sentence);
   });

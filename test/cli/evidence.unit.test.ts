@@ -58,7 +58,7 @@ test("a deployment does not trust the versions of a minority", async () => {
     if (path.includes("coordinator-3")) return answering(200, { node_id: "coordinator-3", versions });
     return failing(503, "replica-unreachable", false);
   });
-  await expect(checkRunning(url)).rejects.toThrow("only 1 of 3 voters answered");
+  await expect(checkRunning(url)).rejects.toThrow("Only 1 of 3 voters");
 });
 
 test("cluster --check fails if it has seen no replica", async () => {

@@ -109,7 +109,9 @@ export async function startApi(
     const call = { method, script, part, body: bytes.toString() };
     if (script !== "") calls.push(call);
     const refusal = account.refusal(method, url);
-    if (refusal === undefined && method === "PUT" && script !== "" && part === "") {
+    // wrangler updates an existing script by uploading a version.
+    const isUpload = (method === "PUT" && part === "") || (method === "POST" && part === "/versions");
+    if (refusal === undefined && script !== "" && isUpload) {
       const headers = { "content-type": request.headers["content-type"] ?? "" };
       await account.upload(script, await new Response(bytes, { headers }).formData());
     }
