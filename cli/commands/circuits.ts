@@ -199,7 +199,7 @@ async function list(flags: TargetFlags): Promise<void> {
   ]);
   console.log(table([["CIRCUIT", "SOURCE", "KEY", "TASKS", "DESCRIPTION"], ...rows]));
   for (const [name, { repair }] of loads)
-    if (repair !== undefined) print(`${name} on ${repair.worker_id} ${repairText(repair)}`);
+    if (repair !== undefined) print(`${name} on ${repair.worker_id} is ${repairText(repair)}`);
 }
 
 async function remove(name: string, flags: TargetFlags): Promise<void> {

@@ -179,7 +179,7 @@ function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
     // Only routers have the verifier for Noir.
     const check = { circuit: name, proof, public_inputs: [...public_inputs] };
     const difference = signalDifference(definition.signals, statement.public_inputs, public_inputs);
-    return difference ?? (await client.circuits.verify(check)).reason;
+    return difference?.message ?? (await client.circuits.verify(check)).reason;
   }
   return isVerified(definition.system) ? refusalOf : undefined;
 }

@@ -46,7 +46,7 @@ const oneOf = (known: Readonly<Record<string, z.ZodType>>) =>
     const schema = Object.hasOwn(known, name) ? (known[name] ?? body) : body;
     for (const issue of schema.safeParse(kinds[name], DEFAULT_MESSAGES).error?.issues ?? []) {
       const path = [name, ...issue.path];
-      context.issues.push({ ...issue, path, input: kinds[name] } as z.core.$ZodRawIssue);
+      context.issues.push({ ...issue, path } as z.core.$ZodRawIssue);
     }
   });
 

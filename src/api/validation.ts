@@ -63,11 +63,11 @@ function typeMessage({
   inst,
   path = [],
 }: z.core.$ZodRawIssue<z.core.$ZodIssueInvalidType>): string {
-  if (expected === "nonoptional") return "is missing";
+  if (expected === "nonoptional") return "is required";
   const type = typeNames[expected] ?? expected;
-  if (input === undefined) return `is missing: it must be ${type}`;
-  if ((expected === "object" || expected === "record") && path.length > 0)
+  if ((expected === "object" || expected === "record") && input !== undefined && path.length > 0)
     return `must be an object like ${outline(inst as z.core.$ZodType)}`;
+  if (Array.isArray(input)) return `must be ${type}, not a list`;
   return `must be ${type}${typeof input === "string" ? ", not a string" : ""}`;
 }
 
@@ -98,11 +98,12 @@ function defaultMessage(issue: z.core.$ZodRawIssue): string {
 }
 
 /** Parse options that replace zod's messages. A schema's own message takes precedence. */
-export const DEFAULT_MESSAGES: z.core.ParseContext<Issue> = { error: defaultMessage };
+export const DEFAULT_MESSAGES: z.core.ParseContext<Issue> = { error: defaultMessage, reportInput: true };
 
 /** Every message is written to follow the name of its field, as in "must be a string". */
 function sentence(issue: Issue, of: Subject): string {
-  return `${fieldName(issue.path) || of.name} ${issue.message}`;
+  const isMissing = issue.code !== "custom" && issue.input === undefined;
+  return `${fieldName(issue.path) || of.name} ${isMissing ? "is missing: it " : ""}${issue.message}`;
 }
 
 function fieldErrors(issues: readonly Issue[], of: Subject): readonly FieldError[] {

@@ -1,10 +1,4 @@
-/** Recognizes common mistakes in a request that has already failed, so that its error can suggest the fix. */
-import { LIST_LIMIT_MAX } from "../api/fields.ts";
-import type { Problem } from "../api/problem.ts";
-import { nearMiss } from "../config/near-miss.ts";
-import { circuitsOf } from "../proofs/index.ts";
-import { mayUseCircuit } from "../state-machine/owners.ts";
-import type { RequestContext, Route } from "./route.ts";
+/** Recognizes common mistakes with curl and shells in a request that has already failed validation. */
 
 const INSPECTED_BYTES = 512;
 
@@ -40,49 +34,12 @@ export function bodyMistake(body: Uint8Array): string | undefined {
   return BODY_MISTAKES.find(([pattern]) => pattern.test(start))?.[1];
 }
 
-const API_PREFIX = /^(?:\/+(?:api|v\d+)(?=\/))*/i;
-
-function segmentsOf(path: string): readonly string[] {
-  return path.replace(API_PREFIX, "").split("/").filter(Boolean);
-}
-
-/** Corrects a path that has a typo, a doubled slash, or a missing or wrong `/api/v1` prefix. */
-export function similarPath(path: string, routes: readonly Route[]): string | undefined {
-  const given = segmentsOf(path);
-  const candidates = routes.flatMap((route) => {
-    const expected = segmentsOf(route.path);
-    if (expected.length !== given.length) return [];
-    const corrected = expected.map((segment, i) =>
-      segment.startsWith(":") ? given[i] : nearMiss(given[i] ?? "", [segment]),
-    );
-    if (corrected.includes(undefined)) return [];
-    const typos = corrected.filter((segment, i) => segment !== given[i]).length;
-    return { path: `${API_PREFIX.exec(route.path)?.[0]}/${corrected.join("/")}`, typos };
-  });
-  return candidates.sort((a, b) => a.typos - b.typos)[0]?.path;
-}
-
-/** Finds the route that adds an item to a collection, for a request that left the name out of its path. */
-export function creatingRoute(collection: string, routes: readonly Route[]): string | undefined {
-  const parent = collection.endsWith("/") ? collection : `${collection}/`;
-  const route = routes.find(
-    ({ method, path }) => (method === "POST" || method === "PUT") && path.replace(/:\w+$/, "") === parent,
-  );
-  return route && `${route.method} ${route.path.replace(/:(\w+)$/, "{$1}")}`;
-}
-
-/** Adds a suggestion to the error for an unknown circuit. It considers only circuits that the token may use. */
-export async function withSimilarCircuit(
-  failure: Problem,
-  { params: { circuit }, cluster, configuration, caller }: RequestContext,
-): Promise<Problem> {
-  if (circuit === undefined) return failure;
-  const page = await cluster.read({ type: "circuits", limit: LIST_LIMIT_MAX }, "stale");
-  const registered = page.ok ? page.value.result.items.filter(({ retired }) => !retired) : [];
-  const names = [...registered.map(({ name }) => name), ...circuitsOf(configuration).keys()];
-  const meant = nearMiss(
-    circuit,
-    names.filter((name) => name !== circuit && mayUseCircuit(name, caller)),
-  );
-  return meant === undefined ? failure : { ...failure, detail: `${failure.detail}; did you mean ${meant}?` };
+/** Suggests a fix for a URL whose task ID isn't a UUID. */
+export function taskIdHint(given: string): string {
+  if (given.startsWith('"')) return "remove the quotes around the ID; jq -r prints it without them";
+  if (given === "null" || given === "undefined")
+    return `the ID is ${given}; check that the submission succeeded, and use the task_id field of its response`;
+  if (/^[\da-f…-]+$/i.test(given))
+    return "use the full ID; GET /api/v1/tasks?id=… finds a task by part of its ID";
+  return "use the task_id that the submission returned; to submit a task, send POST /api/v1/tasks/{circuit}";
 }

@@ -14,6 +14,7 @@ import type { RetiredObjects } from "../protocol/retired.ts";
 import type { ReplicaName } from "../protocol/rpc.ts";
 import type { Caller } from "../state-machine/owners.ts";
 import type { Cluster, Guard as TokenGuard } from "./cluster-client/cluster-client.ts";
+import { taskIdHint } from "./common-mistakes.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";
 import type { Warnings } from "./warnings.ts";
 
@@ -206,7 +207,10 @@ function validatePath(params: RequestContext["params"]): Result<Readonly<Record<
   const valid: Record<string, string> = {};
   for (const [name, text] of Object.entries(params)) {
     const value = validate(pathSchemas[name] ?? z.string(), text, pathPart(name));
-    if (!value.ok) return value;
+    if (!value.ok)
+      return name === "task_id"
+        ? { ok: false, problem: { ...value.problem, http_hint: taskIdHint(text) } }
+        : value;
     valid[name] = value.value;
   }
   return { ok: true, value: valid };

@@ -11,7 +11,6 @@ import type { ReplicaName } from "../protocol/rpc.ts";
 import { describeError, log, setLogFormat } from "../telemetry/log.ts";
 import { Cluster } from "./cluster-client/cluster-client.ts";
 import type { Transport } from "./cluster-client/transport.ts";
-import { creatingRoute, similarPath, withSimilarCircuit } from "./common-mistakes.ts";
 import type { HostMembership } from "./host-membership.ts";
 import { countRequest, reportSoon } from "./http-metrics.ts";
 import { authenticate, seemsAuthenticated, WITHOUT_TOKEN } from "./middleware/authentication.ts";
@@ -22,6 +21,7 @@ import { discardBody } from "./middleware/request-body.ts";
 import type { HandlerResult, Pages, RequestContext, Route } from "./route.ts";
 import { unknownReplica } from "./routes/cluster.ts";
 import { routes } from "./routes/index.ts";
+import { creatingRoute, similarPath, withSimilarCircuit } from "./suggestions.ts";
 import { Warnings } from "./warnings.ts";
 
 interface Match {
@@ -219,8 +219,7 @@ async function dispatch(
   let result: HandlerResult;
   try {
     result = await route.handle(context);
-    if ("code" in result && result.code === "circuit-unknown")
-      result = await withSimilarCircuit(result, context);
+    if ("code" in result) result = await withSimilarCircuit(result, context);
   } catch (error) {
     result = unexpected(error, request_id);
   }

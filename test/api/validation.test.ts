@@ -43,7 +43,7 @@ describe("what is wrong with a request", () => {
     ],
     [pull, { boot_id: "b", wait: 26 }, "wait must be a number of seconds from 0 to 25"],
     [heartbeat, { boot_id: "b", leases: [{}] }, "leases[0].lease_id is missing: it must be a string"],
-    [completion, { worker_id: "w", public_inputs: [] }, "proof is missing"],
+    [completion, { worker_id: "w", public_inputs: [] }, "proof is missing: it is required"],
     [taskParameters, { consistency: "eventual" }, "consistency must be linearizable or stale"],
     [taskParameters, { wait: "-1" }, "wait must be a number of seconds from 0 to 25"],
     [taskListParameters, { limit: "501" }, "limit must be an integer from 1 to 500"],

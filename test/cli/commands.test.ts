@@ -187,7 +187,7 @@ test("cluster says why a replica that answers is not healthy", async () => {
     const { output: shown } = await troika(["cluster"]);
     return new RegExp(`^${cut} .* (degraded|unhealthy)`, "m").test(shown) && shown;
   });
-  expect(output).toContain(`warning: ${cut}: isolated by a fault`);
+  expect(output).toContain(`warning: ${cut}: isolated from its peers`);
 });
 
 test("cluster does not begin with `healthy` before a replaced replica has a vote again, and says what to do", async () => {

@@ -186,7 +186,7 @@ describe("an input means what it means to circom", () => {
 describe("an error names the signal and no private value", () => {
   test.each([
     ['{"p":"ff00112233","s":1}', "input.p is not an integer"],
-    ['{"p":1,"s":1234567890011223344}', "input.s contains a number that is fractional"],
+    ['{"p":1,"s":1234567890011223344}', "input.s has a value that is 2^53 or larger"],
     ['{"p":1,"s":x00112233}', "not valid JSON"],
   ])("%s is refused", async (input, message) => {
     const response = await fetch(`${cluster.url}/api/v1/tasks/mul`, {

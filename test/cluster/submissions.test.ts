@@ -29,7 +29,7 @@ describe("an invalid submission is 400 with a message that names the field", () 
   const second = (leaf: unknown) => ({ leaves: ["0x1", leaf], leaf_index: 0 });
 
   test.each<[string, unknown, string, RegExp]>([
-    ["no leaves", {}, "/leaves", /leaves must be a list/],
+    ["no leaves", {}, "/leaves", /leaves is missing: it must be a list/],
     ["empty leaves", { leaves: [], leaf_index: 0 }, "/leaves", /leaves must have at least one leaf/],
     ["leaves null", { leaves: null }, "/leaves", /leaves must be a list/],
     ["leaves that are a string", { leaves: "0x1" }, "/leaves", /leaves must be a list/],
@@ -90,7 +90,7 @@ describe("an invalid submission is 400 with a message that names the field", () 
 
   test("for many invalid leaves, names the first and counts the others", async () => {
     const { body } = await submit<ProblemBody>({ leaves: ["x", "0x1", "y", "z"] });
-    expect(body.detail).toMatch(/^leaves\[0\] is "x".*\(and 2 more\)$/);
+    expect(body.detail).toMatch(/^leaves\[0\] contains "x".*\(and 2 more\)$/);
     expect(body.errors?.map(({ pointer }) => pointer)).toEqual(["/leaves/0", "/leaves/2", "/leaves/3"]);
   });
 

@@ -47,7 +47,7 @@ test.each([7, { first: "a" }, "a".repeat(101)])("the name %j only gets a warning
   const single = await post("block", { input: { name }, name });
   const batch = await post("batch", { items: [{ circuit: "block", input: { of_batch: name }, name }] });
   for (const { warnings } of [single, batch])
-    expect(warnings).toEqual(["the field name was ignored: it must be text of up to 100 characters"]);
+    expect(warnings).toEqual(["the field name was ignored: it must be a string of up to 100 characters"]);
   expect([await nameOf(single), await nameOf(Object(batch.items)[0])]).toEqual([undefined, undefined]);
 });
 
@@ -62,7 +62,7 @@ test("a sealed task has no name", async () => {
   await expect(seal("block", request, { recipient })).rejects.toThrow("can't include the field name");
   const body = await seal("block", { input: request.input }, { recipient });
   const answer = await post("block/strict", { ...body, name: request.name });
-  expect(answer.warnings).toEqual(["the field name was ignored: a sealed task has none"]);
+  expect(answer.warnings).toEqual(["the field name was ignored: sealed tasks can't have a name"]);
   expect(await nameOf(answer)).toBeUndefined();
 });
 

@@ -253,9 +253,9 @@ test("submit --after gives the prover a verified proof as JSON, and wrong parent
   const files = { inner: { url: "https://example.com/inner", sha256: "0".repeat(64), bytes: 1 } };
   for (const [circuit, body, message] of [
     ["preimage", { preimage: ["1", "2"], after }, "only for registered circuits"],
-    ["copy", { after, files }, "has the name of one of the files"],
+    ["copy", { after, files }, "has the same name as an entry in files"],
     ["copy", { after: { "../up": task_id } }, "must be a name"],
-    ["copy", { after: { inner: crypto.randomUUID() } }, "after.inner: this token has no task"],
+    ["copy", { after: { inner: crypto.randomUUID() } }, "after.inner: task"],
     ["copy", { after, newer: true }, "newer is unknown"],
   ] as const)
     await expect(client.tasks.submit(circuit, body)).rejects.toThrow(message);
@@ -274,7 +274,7 @@ test("a witness-only circuit is proved from witness files, by threads and by com
   const { output: added } = await add("only-threads", "--public", "p", "--try", witness);
   expect(added).toMatch(/was proved and verified.*--file witness=/s);
   await add("only-command", "--public", "p");
-  await expect(add("only-command", "--public", "p", "--wasm", wasm)).rejects.toThrow("choose another name");
+  await expect(add("only-command", "--public", "p", "--wasm", wasm)).rejects.toThrow("use a new name");
 
   const shown = await client.circuits.get("only-threads");
   if (shown.source !== "registered") expect.unreachable();
@@ -284,7 +284,9 @@ test("a witness-only circuit is proved from witness files, by threads and by com
     client.circuits.put(name, { system, verifying_key, signals, artifacts: { zkey: key }, ...more } as never);
   await expect(put("only-threads", {})).rejects.toMatchObject({ code: "circuit-exists" });
   for (const artifacts of [{}, { zkey: key, wasm: key }])
-    await expect(put("never", { witness_only: true, artifacts })).rejects.toThrow("zkey and no wasm");
+    await expect(put("never", { witness_only: true, artifacts })).rejects.toThrow(
+      "zkey artifact and no wasm",
+    );
   // Without the mark, a circuit without a calculator is left to commands, and its tasks need no witness.
   await put("unmarked", {});
   await client.tasks.cancel((await client.tasks.submit("unmarked", { input: { p: 2, s: 3 } })).task_id);

@@ -78,7 +78,7 @@ test.each(["0.16-groth16-three-keccak256", "0.16-plonk-three"].map(gnarkVector))
     );
     expect(JSON.parse(`[${await calldata.text()}]`)[0]).toBe(files.proof_solidity);
     await expect(troika("submit", name, '{"Product":16}', "--max-attempts", "1")).rejects.toThrow(
-      "public input 0 (Product) is not the task's",
+      "public input 0 (Product) does not match the task",
     );
   },
 );
@@ -126,7 +126,7 @@ test("files keep their extensions, which make no other task or circuit, and a fo
   for (const extension of ["json", "./../x", ".", ".a b"])
     await expect(
       client.tasks.submit("packed", { files: { witness: { ...file, extension } } }),
-    ).rejects.toThrow("must be an extension");
+    ).rejects.toThrow("must be a file extension");
 });
 
 test.each([
@@ -226,7 +226,7 @@ test("pool --try runs an entry once, verifies its proof, keeps its directory, an
   const [, kept = ""] = /The directory is kept: (.*)/.exec(output) ?? [];
   expect(readFileSync(join(kept, "input.json"), "utf8")).toBe('{"Product":15}');
   await expect(tried('{"Product":16}', ...note)).rejects.toThrow(
-    "public input 0 (Product) is not the task's",
+    "public input 0 (Product) does not match the task",
   );
   await expect(tried('{"Product":15}')).rejects.toThrow("the command needs the file note");
   await expect(tried("{}", ...note)).rejects.toThrow("input.Product");

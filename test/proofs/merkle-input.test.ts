@@ -42,7 +42,7 @@ describe("an accepted input", () => {
 
 describe("a refused input names the field and says what is wrong", () => {
   test.each<[string, unknown, string, string]>([
-    ["no leaves at all", {}, "leaves", "leaves must be a list of 1 to 1000 hex strings"],
+    ["no leaves at all", {}, "leaves", "leaves is missing: it must be a list of 1 to 1000 hex strings"],
     ["leaves that are text", { leaves: "0x12" }, "leaves", "leaves must be a list of 1 to 1000 hex strings"],
     ["an empty list", { leaves: [] }, "leaves", "leaves must have at least one leaf"],
     [

@@ -38,6 +38,7 @@ import { circuitProblem } from "../middleware/authorization.ts";
 import { BODY_BYTES_MAX } from "../middleware/request-body.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
+import { withSimilarCircuit } from "../suggestions.ts";
 import { refusalAfterFinalizing } from "./circuit-revival.ts";
 import { propose, readHeaders } from "./requests.ts";
 
@@ -295,7 +296,7 @@ export const circuitRoutes: readonly Route[] = [
       const excluded = circuitProblem(name, context.caller);
       if (excluded !== undefined) return excluded;
       const circuit = await circuitNamed(context, name);
-      if (!circuit.ok) return circuit.problem;
+      if (!circuit.ok) return withSimilarCircuit(circuit.problem, context, name);
       if (public_inputs === undefined && circuit.value.signal_count > 0)
         return invalid([{ pointer: "/public_inputs", detail: "public_inputs is missing" }]);
       if (!isVerified(circuit.value.circuit_type))

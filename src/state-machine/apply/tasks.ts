@@ -260,10 +260,7 @@ function retryOne(state: State, task: TaskRecord, by: Caller | undefined): Chang
     );
   }
   if (!hasEnded(task.status) || task.status === "completed")
-    return refused(
-      "task-conflict",
-      `task ${task_id} is ${task.status}, so there is nothing to retry; only failed, canceled or expired tasks can be retried`,
-    );
+    return refused("task-conflict", `task ${task_id} is ${task.status}, so there is nothing to retry`);
   const refusal = retryRefusal(state, task);
   if (refusal !== undefined) return refusal;
   return task.after === undefined ? put(state, retry(task, state.now)) : retryWithAncestors(state, task, by);

@@ -109,11 +109,15 @@ function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined
 export function definitionOf<Name extends string>({ name, dialect }: Protocol<Name>): KeyedSchema<Name> {
   const object = z.looseObject({});
   const verifying_key = (dialect
-    ? z.union([object, z.string()], { error: "must be an object or a string" })
+    ? z.union([object, z.string()], {
+        error: "must be the key's JSON object, or gnark's binary key in hexadecimal",
+      })
     : object
   )
     .transform((given, context): unknown =>
       orIssue(context, () => {
+        if (typeof given === "string" && /\.\w+$/.test(given.slice(-16)))
+          throw new Malformed("send the contents of the key's file, not its name");
         const key = dialect?.key(given) ?? (given as Fields);
         return { ...key, curve: curveNamed(key.curve)?.name ?? key.curve };
       }),

@@ -48,11 +48,15 @@ export const NO_FIRST_PHASE =
 
 export function curveOf(protocol: Protocol, key: Fields): Curve {
   if (key.protocol !== protocol.name) {
-    throw new Malformed(`protocol is ${JSON.stringify(key.protocol)}, not "${protocol.name}"`);
+    throw new Malformed(
+      `the verifying key's protocol is ${JSON.stringify(key.protocol)}, but system is "${protocol.name}"`,
+    );
   }
   const curve = curveNamed(key.curve);
   if (curve !== undefined && protocol.curves.includes(curve.name)) return fastest(curve);
-  throw new Malformed(`curve is ${JSON.stringify(key.curve)}, not "${protocol.curves.join('" or "')}"`);
+  throw new Malformed(
+    `the verifying key's curve is ${JSON.stringify(key.curve)}, but must be "${protocol.curves.join('" or "')}"`,
+  );
 }
 
 /** What the `vk_hash` of a registered circuit covers. An empty field says nothing, so it does not count. */

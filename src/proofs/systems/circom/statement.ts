@@ -20,8 +20,8 @@ import { inputObject } from "../fields.ts";
 import { InvalidField, type RegisteredStatement, type TaskRequest } from "../system.ts";
 import type { KeyedDefinition, SignalDefinition } from "./definition.ts";
 
-const ROUNDED =
-  "contains a number that is fractional, or 2^53 or larger: use integers, and pass large ones as decimal strings";
+const LISTED_SIGNALS_MAX = 10;
+const NOT_INTEGER = "must contain only integers, without a decimal point or an exponent";
 
 /** The first field of `input` that has a number which is not allowed. */
 function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): string | undefined {
@@ -32,19 +32,29 @@ function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): 
   return Object.entries(input ?? {}).find(([, value]) => !fits(value))?.[0];
 }
 
-function inputWith(isAllowed: (number: unknown) => boolean, message: string) {
+function integerError(values: unknown): readonly [name: string, message: string] | undefined {
+  const name = fieldWithout(values, isUnquotedInteger);
+  return name === undefined ? undefined : [name, NOT_INTEGER];
+}
+
+function safeIntegerError(values: unknown): ReturnType<typeof integerError> {
+  const large = fieldWithout(values, (number) => Math.abs(Number(String(number))) <= Number.MAX_SAFE_INTEGER);
+  if (large !== undefined)
+    return [large, "has a value that is 2^53 or larger, so pass it as a decimal string"];
+  const name = fieldWithout(values, Number.isSafeInteger);
+  return name === undefined ? undefined : [name, NOT_INTEGER];
+}
+
+function inputWith(check: typeof integerError) {
   return inputObject.superRefine((input, context) => {
-    const name = fieldWithout(input, isAllowed);
-    if (name !== undefined) context.addIssue({ code: "custom", path: [name], message });
+    const error = check(input);
+    if (error !== undefined) context.addIssue({ code: "custom", path: [error[0]], message: error[1] });
   });
 }
 
 /** For provers that read their input with JavaScript's numbers. */
-export const circuitInput = inputWith(Number.isSafeInteger, ROUNDED);
-export const integerInput = inputWith(
-  isUnquotedInteger,
-  "must contain only integers, without a decimal point or an exponent",
-);
+export const circuitInput = inputWith(safeIntegerError);
+export const integerInput = inputWith(integerError);
 
 /** Returns why these are not the signals of the statement, or undefined if they are. Accepts values of any type. */
 export function signalDifference(
@@ -94,12 +104,11 @@ export function circuitStatement(
 }
 
 function unrounded(values: unknown, field = "input"): unknown {
-  const name = fieldWithout(values, Number.isSafeInteger);
-  if (name !== undefined) throw new InvalidField(`${field}.${name}`, ROUNDED);
+  const error = safeIntegerError(values);
+  if (error !== undefined) throw new InvalidField(`${field}.${error[0]}`, error[1]);
   return values;
 }
 
-/** Private values are left to the pool: a command that proves the circuit may have a format of its own. */
 /** Some clients add the `input` wrapper themselves, so users who add it too are missing every public input. */
 function whyMissing(field: string, input: unknown): string {
   const name = rootOf(field.slice("input.".length));
@@ -108,6 +117,7 @@ function whyMissing(field: string, input: unknown): string {
     : "is missing: it is a public input of the circuit";
 }
 
+/** Private values are left to the pool: a command that proves the circuit may have a format of its own. */
 function inputValues({ signals }: KeyedDefinition, input: unknown): SignalValues {
   const roots = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => rootOf(name)));
   const replaced = signals.find(({ from }) => from === "context")?.name;
@@ -125,9 +135,11 @@ function pinnedValues(signals: readonly SignalDefinition[], expect: unknown): Si
   const known = new Set(signals.flatMap(({ name }) => [name, rootOf(name)]));
   const unknown = [...given.keys()].find((name) => !known.has(name));
   if (unknown !== undefined) {
+    const names = signals.slice(0, LISTED_SIGNALS_MAX).map(({ name }) => name);
+    if (signals.length > names.length) names.push("…");
     throw new InvalidField(
       `expect.${unknown}`,
-      "is not a public signal of the circuit; the circuit's `signals` field lists them",
+      `is not a public signal of the circuit, which has ${names.join(", ") || "none"}`,
     );
   }
   const pinned = declaredValues(given, signals, "expect");
