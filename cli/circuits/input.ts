@@ -14,6 +14,7 @@ export const isProverToml = (name: string): boolean => /\.toml$/i.test(name);
 
 /** @throws {SyntaxError} whose message continues a sentence like "The input …", and quotes nothing of it */
 export function parseInput(source: Uint8Array | string): object {
+  if (source.length === 0) throw new SyntaxError("is empty");
   let value: unknown;
   try {
     value = parseExactJson(source);

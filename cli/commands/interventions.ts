@@ -1,7 +1,7 @@
 /** Changes one task, or all that match a filter. */
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { taskStatuses } from "../../src/api/constants.ts";
+import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
@@ -52,6 +52,7 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   }
   const request = { action, filter, dry_run, expected_count };
   const done = await withProgress("Changing tasks", (report) => changeAll(client, request, report));
+  if (done.matched === 0) await warnOfUnknownCircuit(client, circuit);
   if (json) return printJson(done);
   const outcome = dry_run ? "none changed in this dry run" : `${done.changed} ${DONE[action]}`;
   print(`${done.matched} matched, ${outcome}, ${done.skipped} skipped.`);
@@ -60,7 +61,7 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
 function changeCommand(command: Command, action: Action): void {
   withTarget(command)
     .argument("[task]", "ID or short ID of a single task, instead of the filter flags")
-    .addOption(new Option("--status <status>", "tasks with this status").choices(taskStatuses))
+    .addOption(statusOption("tasks with this status"))
     .option("--circuit <name>", "tasks for this circuit")
     .option("--worker <id>", "tasks that are or were assigned to this pool or worker")
     .option("--tag <tag>", "tasks with this tag")

@@ -1,5 +1,6 @@
 /** `submit`: submits a task and follows it, or hands many inputs to `submit/each.ts`. */
 
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { commandLine } from "../../process/installation.ts";
 import type { Command } from "commander";
@@ -49,7 +50,13 @@ async function run(
   flags: SubmitFlags,
   command: Command,
 ): Promise<void> {
-  const { each, asFile } = flags;
+  const { asFile } = flags;
+  // A single input needs an @ before its file, so people write one here too.
+  const each = flags.each?.startsWith("@") && !existsSync(flags.each) ? flags.each.slice(1) : flags.each;
+  if (/^[@{]/.test(circuit))
+    throw new UsageProblem(
+      `The circuit's name must come before the input, as in \`${commandLine("submit CIRCUIT @input.json")}\`.`,
+    );
   if (flags.name !== undefined && each !== undefined)
     throw new UsageProblem(
       "--name can't be used with --each, which names each task after its input. Use --tag instead.",

@@ -20,6 +20,7 @@ const COMMANDS: ReadonlyMap<string, string> = new Map([
   ["host", "hosts"],
   ["log", "logs"],
   ["prove", "submit"],
+  ["result", "proof"],
   ["wait", "watch"],
   ["restore", "import"],
   ["version", "--version"],
@@ -78,6 +79,7 @@ export async function resolveSynonyms(argv: readonly string[]): Promise<readonly
   if (LIST.includes(first) && /^(tasks|circuits|files|workers|pools|events|tokens|hosts)$/.test(verb))
     return resolveSynonyms([verb, first, ...rest]);
   const command = COMMANDS.get(first) ?? first;
+  if (command === "status" && /^[\da-f]{4}/.test(verb)) return ["tasks", ...words];
   if (command === "token") return [command, ...(await tokenArguments(words))];
   const synonyms = isOperand(rest[0]) ? [...VERBS, ...VERBS_WITH_ID] : VERBS;
   const [, , meaning] = synonyms.find(([name, verbs]) => name === command && verbs.includes(verb)) ?? [];

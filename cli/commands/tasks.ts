@@ -1,7 +1,7 @@
 /** `tasks`: shows the newest tasks, or one with its attempts. */
 
-import { type Command, Option } from "commander";
-import { taskStatuses } from "../../src/api/constants.ts";
+import type { Command } from "commander";
+import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { headline } from "../../src/api/headline.ts";
 import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
@@ -126,6 +126,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
     ...(worker && { worker_id: worker }),
   };
   const page = await newest(client, filter);
+  if (page.items.length === 0) await warnOfUnknownCircuit(client, circuit);
   if (json) return printJson(page);
   const failed = page.items.some(({ error }) => error !== undefined);
   const owned = page.items.some(({ owner }) => owner !== undefined);
@@ -169,7 +170,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
 export function tasksCommand(command: Command): void {
   withTarget(command)
     .argument("[task]", TASK_ARGUMENT)
-    .addOption(new Option("--status <status>", "only tasks with this status").choices(taskStatuses))
+    .addOption(statusOption("only tasks with this status"))
     .option("--circuit <name>", "only tasks for this circuit")
     .option("--worker <id>", "only tasks assigned to this pool or worker")
     .option("--tag <tag>", "only tasks with this tag")

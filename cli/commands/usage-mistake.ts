@@ -15,6 +15,25 @@ function unknownSubcommand(called: Command): string | undefined {
   return `Unknown command '${verb}'. ${meant ? `Did you mean ${meant}?` : `Available commands: ${verbs.join(", ")}.`}`;
 }
 
+function adviceOnFlags(called: Command): string {
+  if (called.parent === null && called.commands.length > 0) return "Put a command's flags after its name.";
+  const argument = called.registeredArguments.find((one) => called.args.includes(`--${one.name()}`));
+  if (argument !== undefined) return `Pass the ${argument.name()} as an argument, without a flag.`;
+  const flags = called
+    .createHelp()
+    .visibleOptions(called)
+    .map(({ long }) => long);
+  return `Available options: ${flags.join(", ")}.`;
+}
+
+function adviceOnExtraArguments({ args, options }: Command): string {
+  const accepts = (flag: string): boolean => options.some(({ long }) => long === flag);
+  if (args.some((word) => /^\{|^\w+:(?![/\d])/.test(word)))
+    return "Put JSON in single quotes, so that the shell doesn't split it.";
+  if (accepts("--each")) return "To submit several inputs, pass their directory to --each.";
+  return accepts("--status") ? "To select several tasks, use a filter such as --tag or --status." : "";
+}
+
 export function usageMistake({ code, message }: CommanderError, called: Command): string {
   const unknown = unknownSubcommand(called);
   if (unknown !== undefined) return unknown;
@@ -33,9 +52,6 @@ export function usageMistake({ code, message }: CommanderError, called: Command)
       .replace(/^error: (.)/, (_, first: string) => first.toUpperCase())
       .replace(/\n\((.*)\)$/, ". $1"),
   );
-  if (code === "commander.unknownOption" && called.commands.length > 0 && called.parent === null)
-    return `${fact} Put a command's flags after its name.`;
-  const isSplitJson =
-    code === "commander.excessArguments" && args.some((word) => /^\{|^\w+:(?!\/)/.test(word));
-  return isSplitJson ? `${fact} Put JSON in single quotes, so that the shell doesn't split it.` : fact;
+  if (code === "commander.unknownOption" && !fact.endsWith("?")) return `${fact} ${adviceOnFlags(called)}`;
+  return code === "commander.excessArguments" ? `${fact} ${adviceOnExtraArguments(called)}`.trim() : fact;
 }

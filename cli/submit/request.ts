@@ -142,11 +142,15 @@ export function withTaskFlags(command: Command): Command {
       "fail the task after this many failed attempts",
       wholeNumber("max-attempts", 1, 100),
     )
-    .option("--max-runtime <seconds>", "time limit per attempt", wholeNumber("max-runtime", 1, DAY_S))
+    .option(
+      "--max-runtime <seconds>",
+      "time limit per attempt",
+      wholeNumber("max-runtime", 1, DAY_S, "seconds"),
+    )
     .option(
       "--delay <seconds>",
       "wait at least this long before starting",
-      wholeNumber("delay", 0, 30 * DAY_S),
+      wholeNumber("delay", 0, 30 * DAY_S, "seconds"),
     )
     .option(
       "--deadline <time>",

@@ -111,7 +111,7 @@ test("a run continues through a full backlog and a lost leader, names its failur
   });
   expect(interrupted).toMatchObject({
     code: 1,
-    text: expect.stringMatching(/^Waiting, because .*allowed.*same command to resume/s),
+    text: expect.stringMatching(/^Waiting, because .*MAX_BACKLOG.*same command to resume/s),
   });
   // Submissions that arrive together can exceed the limit a little.
   expect((await client.tasks.list({ tag: "run" })).items.length).toBeLessThan(14);
@@ -212,7 +212,7 @@ test.each([
   ['[{"n":101}]\n[{"n":102}]', /wrong\.jsonl:2 has extra text/],
   ['{\n"n":101\n}', /^wrong\.jsonl has an input that spans several lines[^\n]*$/],
   ["n\tm\n1\t2", /looks like CSV.*--ifs tab/],
-  [Buffer.from('{"n":"größer"}', "latin1"), /UTF-8 or UTF-16/],
+  [Buffer.from('{"n":"größer"}', "latin1"), /neither UTF-8 nor UTF-16/],
   ["\n", /has no inputs/],
 ])("nothing of %j is submitted", async (content, message) => {
   const { code, text } = await submit(

@@ -112,7 +112,7 @@ test("a dry run shows a mistake and leaves the name free, and a test then adds t
   expect(await output("circuits", "add", "mul", ...files, "--unchecked")).toMatch(
     /^mul would be registered.*Warning: No public signal comes from the input.*no name was taken\.\n$/s,
   );
-  await expect(run("circuits", "show", "mul")).rejects.toThrow("there is no circuit mul");
+  await expect(run("circuits", "show", "mul")).rejects.toThrow("no circuit mul");
   await expect(run("circuits", "add", "merkle", ...files)).rejects.toThrow("is a built-in circuit");
   const target = { url: cluster.url, token: undefined };
   await expect(addCircuit(target, "mul", { wasm: zkey, zkey })).rejects.toThrow(
@@ -139,7 +139,7 @@ test("an external circuit is announced with its files, and a dry run knows wheth
   expect(await add("outside", sym, "--dry-run")).toContain("would be registered");
   for (const name of ["outside", "bulk", "noop"])
     await expect(add(name, wasm, "--dry-run")).rejects.toThrow(/Use a new name|Choose another name/);
-  await expect(run("circuits", "show", "batch")).rejects.toThrow("there is no circuit batch");
+  await expect(run("circuits", "show", "batch")).rejects.toThrow("no circuit batch");
 });
 
 test("a built-in circuit cannot be removed, and the command says why", async () => {

@@ -29,6 +29,13 @@ test.each([
   ["submit merkle {salt: hunter2}", 2, /single quotes/],
   ["submit merkle --file input.json", 2, /NAME=PATH/],
   ["submit merkle --each missing --no-wait", 1, /^missing doesn't exist\.\nNothing was submitted/],
+  ["submit @input.json merkle", 2, /name must come before/],
+  ["submit --circuit merkle {}", 2, /Pass the circuit as an argument/],
+  ["submit merkle @a.json @b.json", 2, /--each/],
+  ["submit merkle @/dev/null", 2, /is empty/],
+  ["submit merkle --each @missing --no-wait", 1, /^missing doesn't exist/],
+  ["watch 019b --timeout 5m", 2, /number of seconds/],
+  ["pool --threads 2", 2, /--concurrency/],
   ["tasks failed", 1, /--status failed/],
   ["tasks --status done", 2, /^Invalid value 'done' for --status.*completed/],
   ["tasks --token=hunter2", 2, /TROIKA_TOKEN/],
@@ -44,6 +51,11 @@ test.each([
   expect(error.message).toMatch(message);
   expect(error.message).not.toMatch(/hunter2|\/api\/v1|ENOENT|EISDIR/);
   expect(error.exitCode).toBe(exitCode);
+});
+
+test.each(["tasks", "retry"])("%s warns of a misspelled circuit in its filter", async (command) => {
+  expect((await run(`${command} --status canceled --circuit merkel`)).errors).toContain("merkle?");
+  expect((await run(`${command} --status failed --circuit merkle`)).errors).toBe("");
 });
 
 test("https for an HTTP cluster suggests http", async () => {

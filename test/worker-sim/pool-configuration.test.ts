@@ -51,21 +51,18 @@ test("MASTER_URL is an alias of TROIKA_URL, which takes precedence", () => {
 });
 
 test.each([
-  [
-    { TROIKA_URL: "localhost:8080" },
-    'TROIKA_URL is "localhost:8080", but "localhost:8080" in it is not an http',
-  ],
-  [{ MASTER_URL: "," }, 'MASTER_URL is ",", but it must be an address'],
+  [{ TROIKA_URL: "localhost:8080" }, "Did you mean http://localhost:8080?"],
+  [{ MASTER_URL: "," }, 'MASTER_URL is ",", but it must be one or more addresses'],
   [{ CONCURRENCY: "0" }, 'CONCURRENCY is "0", but it must be a whole number from 1 to 256.'],
   [{ CONCURRENCY: "two" }, 'CONCURRENCY is "two", but'],
   [{ LABELS: "large" }, "it must look like size=large,gpu=a100"],
   [{ LABELS: "size=large gpu=a100" }, "it must look like size=large,gpu=a100"],
-  [{ LABELS: "size=large,size=small" }, "size is in it twice"],
+  [{ LABELS: "size=large,size=small" }, "size appears twice"],
   [{ MAX_PROOFS: "0" }, "a whole number from 1 to"],
   [{ MEMORY_GB: "8G" }, "a number above 0"],
   [{ IDLE_EXIT_MS: "300" }, 'IDLE_EXIT_MS is "300", but it must be a whole number from 1000 to'],
   [{ DRAIN_MS: "-1" }, 'DRAIN_MS is "-1", but it must be a whole number from 0 to'],
-  [{ CIRCUITS: "range,a b" }, 'CIRCUITS is "range,a b", but "a b" in it is not a circuit name or a pattern.'],
+  [{ CIRCUITS: "range,a b" }, `CIRCUITS is "range,a b", but "a b" isn't a valid`],
   [{ WORKER_ID: "a b" }, 'WORKER_ID is "a b", but it must be 1 to 128 letters'],
 ])("%j is refused", (env, sentence) => {
   expect(() => readPoolConfiguration(env)).toThrow(UsageProblem);

@@ -31,7 +31,9 @@ function remedyFor(program: string, reason: string, field: string): string {
 
 /** @param field the field of the PROVERS_FILE that names the program */
 export function notStarted(program: string, reason: string, field: string): string {
-  return `${program} could not be started: ${START_ERRORS[reason] ?? reason}. ${remedyFor(program, reason, field)}.`;
+  // The reason may be a bare code, or Node's message, which ends with one.
+  const code = reason.slice(reason.lastIndexOf(" ") + 1);
+  return `${program} could not be started: ${START_ERRORS[code] ?? reason}. ${remedyFor(program, reason, field)}.`;
 }
 
 const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;

@@ -190,7 +190,7 @@ describe("a job's program", () => {
       await prove({ task_id });
     expect(logged.splice(0)).toEqual([expect.stringContaining('neither "strict" nor "check"')]);
     for (const task_id of ['{"took":3}', '{"took":4}']) await prove({ task_id });
-    expect(logged).toEqual([expect.stringContaining("answer")]);
+    expect(logged).toEqual([expect.stringContaining("recognized response")]);
   });
 
   test("may log JSON while it writes", async () => {
