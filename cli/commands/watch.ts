@@ -102,7 +102,7 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
     const task = await taskOrOutage(client, task_id);
     if (task instanceof ClientError) {
       show("unknown", explained(task));
-      endIfLate(`has an unknown status, because ${explained(task)} (${task.code})`);
+      endIfLate(`has an unknown status: ${explained(task)} (${task.code})`);
       await pause(1_000 * POLL_S, undefined);
       continue;
     }

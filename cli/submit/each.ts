@@ -342,7 +342,7 @@ class Run {
         const may_free =
           this.#awaited.size + this.#calls > 0 || Date.now() - this.#last_progress_at < ERASURE_MS;
         if (!error.retryable && !(error.code === "file-limit" && may_free)) throw error;
-        this.#noteOnce(error.code, `Waiting, because ${error.message}.`);
+        this.#noteOnce(error.code, `Waiting to retry: ${error.message}.`);
         const { retry_after_ms } = error;
         await pause(backoff(failures, { ...PAUSE_MS, retry_after_ms }), this.#parts.signal);
       }

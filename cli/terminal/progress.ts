@@ -23,7 +23,7 @@ export function reportingTo(
 ): Pick<TransferOptions, "onProgress" | "onTrouble"> {
   return {
     onProgress: ({ phase, done, total }) => report(`${phase}, ${megabytes(done)} of ${megabytes(total)}`),
-    onTrouble: (reason) => report(`waiting, because ${reason}`),
+    onTrouble: (reason) => report(`waiting to retry: ${reason}`),
   };
 }
 

@@ -89,7 +89,7 @@ test("an error is printed as one sentence, with exit code 1 or 2", async () => {
   const wrong = await troika(["submit", "merkle", '{"leaves":[]}']);
   expect([wrong.code, wrong.output]).toEqual([1, ""]);
   expect(wrong.errors).toMatch(/^troika: leaves must .* \(invalid-request\)\n$/);
-  expect((await troika(["submit", "nothing", "{}"])).errors).toContain("there is no circuit nothing");
+  expect((await troika(["submit", "nothing", "{}"])).errors).toContain("no circuit nothing");
   expect(await troika(["submit", "merkle", "{leaves}"])).toMatchObject({
     code: 2,
     errors: expect.stringMatching(
@@ -116,7 +116,7 @@ test("submit --timeout 1 does not try for the usual 15 s if the address does not
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const away = await troika(["submit", "merkle", "{}", "--url", url, "--timeout", "1"]);
-  expect([away.code, away.errors]).toEqual([1, expect.stringContaining("cannot reach")]);
+  expect([away.code, away.errors]).toEqual([1, expect.stringContaining("Cannot reach")]);
   // The pauses begin at 0.1 s and double, so a second has room for five tries, and 15 s for ten.
   expect(tries).toBeLessThanOrEqual(5);
 });

@@ -228,7 +228,7 @@ describe("npm run troika -- token", () => {
     const role = troika("token", "x", "admin", "--file", file);
     expect([role.status, role.stderr]).toEqual([
       2,
-      expect.stringMatching(/'admin' is invalid .* submitter, prover/),
+      expect.stringMatching(/Invalid role 'admin'.* submitter, prover/),
     ]);
     writeFileSync(join(scratch, "other.json"), '{"TROIKA_TOKENS":"nonsense"}');
     const other = troika("token", "x", "prover", "--file", join(scratch, "other.json"));

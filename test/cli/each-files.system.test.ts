@@ -118,7 +118,7 @@ test("each file of a folder is a task with its name, and the next run proves onl
   (await workerFor("block", "gpu")).echo();
 
   expect(await submit(...flags)).toMatch(
-    /leaves out old\.\nblocks\/8\.bin: exit-1: no receipts \(task \S+\)\n6 of 7 results are in proofs\.\n1 of 7 inputs failed/,
+    /Skipping old\.\nblocks\/8\.bin: exit-1: no receipts \(task \S+\)\n6 of 7 results are in proofs\.\n1 of 7 inputs failed/,
   );
   const resultOf = (file: string) => `{"chain":1} block${file} key=shared`;
   expect(results("proofs")).toEqual({
@@ -167,7 +167,7 @@ test("a file that changes or goes during the run fails alone, and a full store o
   await worker.complete(first, "first");
   worker.echo();
   expect(await running).toMatch(
-    /Waiting, because there is no room.*large\/24: .*cannot be read.*\n14 of 15 results/s,
+    /Waiting to retry: there is no room.*large\/24: .*cannot be read.*\n14 of 15 results/s,
   );
   expect(results("of-large")[23]).toBe("{} block=changed!");
 });

@@ -111,7 +111,7 @@ test("a run continues through a full backlog and a lost leader, names its failur
   });
   expect(interrupted).toMatchObject({
     code: 1,
-    text: expect.stringMatching(/^Waiting, because .*MAX_BACKLOG.*same command to resume/s),
+    text: expect.stringMatching(/^Waiting to retry: .*MAX_BACKLOG.*same command to resume/s),
   });
   // Submissions that arrive together can exceed the limit a little.
   expect((await client.tasks.list({ tag: "run" })).items.length).toBeLessThan(14);

@@ -165,10 +165,10 @@ test("workers finds a pool by its id, also if only its commands prove", async ()
   });
   expect(await output("workers", "box")).toMatch(/^box\.noop +active/m);
   expect(await output("workers", "box.noop")).toMatch(/^box\.noop +active/m);
-  await expect(output("workers", "bo")).rejects.toThrow("worker bo is not registered");
+  await expect(output("workers", "bo")).rejects.toThrow("bo is not registered");
 
   const json = async (id: string) => JSON.parse(await output("workers", id, "--json"));
   expect(await json("box")).toMatchObject({ items: [{ worker_id: "box.noop" }] });
   expect(await json("box.noop")).toMatchObject({ worker_id: "box.noop" });
-  await expect(json("bo")).rejects.toThrow("worker bo is not registered");
+  await expect(json("bo")).rejects.toThrow("bo is not registered");
 });

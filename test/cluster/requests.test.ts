@@ -327,7 +327,7 @@ describe("the return value of a Noir program", () => {
       expect(await signalsOf(await submitted("noir", '{"n":391}', ...flags))).toEqual(["391", "41"]);
     const broken = `input=${written("Broken.toml", TOML.replaceAll("\n", "\r"))}`;
     await expect(submit("noir", '{"n":391}', "--file", broken)).rejects.toThrow(
-      "has a return, but is neither",
+      "return value, but is neither",
     );
     await expect(submit("noir", '{"n":391,"return":40}', ...file)).rejects.toThrow(
       "differs from input.return",
@@ -452,7 +452,9 @@ test.each([
 test("--each refuses a table in one line that says how to convert it", async () => {
   await expect(
     submit("external", "--each", written("sheet.csv", "\uFEFFlimit;balance\r\n1;100\r\n2;200\r\n")),
-  ).rejects.toThrow(/^[^\n]*sheet\.csv is a table[^\n]*mlr --icsv --ifs semicolon --ojsonl -S cat [^\n]*$/);
+  ).rejects.toThrow(
+    /^[^\n]*sheet\.csv looks like CSV[^\n]*mlr --icsv --ifs semicolon --ojsonl -S cat [^\n]*$/,
+  );
 });
 
 test("gnark gets a number above 2^53 with all its digits, and may return public inputs in hexadecimal", async () => {

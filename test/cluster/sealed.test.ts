@@ -168,12 +168,12 @@ test("an envelope that was changed, cut or badly written fails once, and says wh
   const data = await sealedFile(SECRET);
   const { identity } = await newIdentity();
   const cases: readonly (readonly [Partial<SealedBody> | string, RegExp])[] = [
-    [changed, /changed or cut/],
-    [lines.toSpliced(-3, 1).join("\n"), /changed or cut/],
-    [envelope.slice(0, 100), /changed or cut/],
-    [await sealEcho({ files: { data: { ...data, key: () => identity } } }), /changed or cut/],
-    [await encryptText(`{"circuit":"echo","input":${SECRET}`, recipient), /does not hold JSON/],
-    [await encryptText(`{"circuit":"echo","${SECRET}":1}`, recipient), /does not hold JSON/],
+    [changed, /modified, truncated/],
+    [lines.toSpliced(-3, 1).join("\n"), /modified, truncated/],
+    [envelope.slice(0, 100), /modified, truncated/],
+    [await sealEcho({ files: { data: { ...data, key: () => identity } } }), /modified, truncated/],
+    [await encryptText(`{"circuit":"echo","input":${SECRET}`, recipient), /doesn't contain JSON/],
+    [await encryptText(`{"circuit":"echo","${SECRET}":1}`, recipient), /doesn't contain JSON/],
     [await seal("echo", { input: { secret: SECRET } }, { recipient }), /needs result_to/],
   ];
   const runs = setting.runs();

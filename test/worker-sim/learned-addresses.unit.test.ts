@@ -250,7 +250,7 @@ test.each<[string, (file: string) => void]>([
   first.state = "down";
   const pool = await startPool(first.url);
   expect(await pool.beat()).toBe("unreachable");
-  await pool.logged("is ignored");
+  await pool.logged("ignoring the file");
   first.state = "serves";
   await expect.poll(() => pool.lines, PATIENT).toContain("learned addresses");
   first.state = "down";

@@ -200,7 +200,10 @@ describe.skipIf(!canBuild)("a witness command", () => {
       "Failed assert in template/function T line 2. Followed trace of components: main",
     ],
     [{ input: { p: 2 } }, "Not all inputs have been set. Only 1 out of 2"],
-    [{ input: { p: 2, s: 3, t: 4 } }, "Signal not found. The input has a name that the circuit lacks"],
+    [
+      { input: { p: 2, s: 3, t: 4 } },
+      "Signal not found. The input contains a signal that the circuit doesn't have",
+    ],
     [{ input: { p: 2, s: [3, 4] } }, "Error loading signal s: Too many values"],
     [
       { input: { p: 2, s: "secret" } },
