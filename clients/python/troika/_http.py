@@ -20,8 +20,7 @@ try:
     import httpx2
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError(
-        "Troika's client requires the httpx2 package, which isn't installed. "
-        'Run: pip install "httpx2>=2.14,<3"',
+        "Troika's client requires the httpx2 package, which isn't installed. Run: pip install \"httpx2>=2.14,<3\"",
         name=error.name,
     ) from error
 

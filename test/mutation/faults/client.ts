@@ -81,9 +81,9 @@ export const client: readonly Mutation[] = [
     fault: "a task whose answer was lost is there twice",
     file: "src/client/create.ts",
     before:
-      'const key = options.idempotency_key ?? crypto.randomUUID();\n    return postJson(path, body, expects, options, { headers: { "idempotency-key": key } });',
+      'const key = options.idempotency_key ?? crypto.randomUUID();\n    const created = await postJson<Body>(path, body, expects, options, {\n      headers: { "idempotency-key": key },\n    });',
     after:
-      'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    return postJson(path, body, expects, options, { headers });',
+      'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    const created = await postJson<Body>(path, body, expects, options, { headers });',
     killer: test(
       "test/client/client.test.ts",
       "repeats a call that creates something with the same idempotency key until it gets a response",
