@@ -35,9 +35,8 @@ export function tail(path: string, lines: number): { readonly text: string; read
 
 /** The log directory of the running cluster, or else of the cluster that wrote last. */
 function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): string {
-  const names =
-    replicas !== undefined ? [String(replicas)] : existsSync(stateRoot) ? readdirSync(stateRoot) : [];
-  const candidates = names
+  const candidates = (existsSync(stateRoot) ? readdirSync(stateRoot) : [])
+    .filter((name) => replicas === undefined || Number.parseInt(name, 10) === replicas)
     .map((name) => join(stateRoot, name))
     .filter((path) => existsSync(join(path, "logs")))
     .map((path) => ({

@@ -149,7 +149,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
   }
 
   const checkClear = clearCheck<CallOptions>((circuit, options) =>
-    get(at`/api/v1/circuits/${circuit}`, "name", options, { inputs: options?.inputs ? "true" : undefined }),
+    get(at`/api/v1/circuits/${circuit}`, "name", options),
   );
 
   function replicaPath(replica: string | undefined, path: string): string {

@@ -40,13 +40,14 @@ test("one name serves each new build, and saved state is left alone", { timeout:
     await cluster.stop();
   });
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_SEAL", "off");
-  const { tasks } = createClient({ url: cluster.url, retry_for_ms: 240_000 });
+  const { tasks, circuits } = createClient({ url: cluster.url, retry_for_ms: 240_000 });
   async function expectServes(name: string, source: CircuitName): Promise<void> {
     const { task_id } = await tasks.submit(name, { input: CIRCUITS[source].input });
     expect(await tasks.wait(task_id, { timeout_ms: 240_000 }), cluster.output()).toMatchObject({
       status: "completed",
       public_inputs: recorded(source).public_inputs,
     });
+    expect(await circuits.get(name, { inputs: true })).toHaveProperty("inputs");
   }
   const hookProof = async (source: CircuitName, { wasm, zkey } = app) =>
     (await groth16.fullProve(CIRCUITS[source].input, wasm, zkey)).publicSignals;

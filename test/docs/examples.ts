@@ -119,6 +119,7 @@ export const NOT_RUN: readonly Exception[] = [
   ["sp1", "export PARENT_VKEY=", "an outside toolchain"],
   ["sp1", "submit() {", "an outside toolchain"],
   ["gnark", "troika circuits add transfer --gnark", "an outside toolchain"],
+  ["your-circuit", "troika start --watch", "a terminal of its own"],
   ["your-circuit", "troika circuits add email --zkey", "an outside toolchain"],
 ];
 
