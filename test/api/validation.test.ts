@@ -52,7 +52,7 @@ describe("what is wrong with a request", () => {
       { status: "done" },
       "status must be one of blocked, scheduled, pending, assigned, in_progress, completed, failed, cancelled, expired",
     ],
-    [eventSubmission, [], "the body must be an object"],
+    [eventSubmission, [], "the body must be an object, not a list"],
     [eventSubmission, {}, "event is missing: it must be an object"],
     [eventSubmission, { event: {} }, "event must have exactly one field, either Critical or Ephemeral"],
     [
@@ -74,7 +74,7 @@ describe("what is wrong with a request", () => {
     [
       eventSubmission,
       { event: { Critical: { PlayerLeave: { player_id: "p" } } } },
-      "event.Critical.PlayerLeave.timestamp must be a number or a string",
+      "event.Critical.PlayerLeave.timestamp is missing: it must be a number or a string",
     ],
     [
       eventSubmission,

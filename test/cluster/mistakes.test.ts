@@ -1,0 +1,138 @@
+/** Ordinary mistakes with the HTTP API get an error that names the cause and the fix, without quoting private values. */
+import { afterAll, beforeAll, expect, test } from "vitest";
+import type { ProblemBody } from "../../src/api/problem.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import { entryOf } from "../support/tokens.ts";
+import { type Cluster, ready, startCluster } from "./harness.ts";
+
+const SUBMIT = "POST /api/v1/tasks/merkle";
+const PRIVATE = "31337abc";
+let cluster: Cluster;
+let client: Client;
+
+const definition = (digit: string) =>
+  ({
+    system: "external",
+    artifacts: { wasm: { url: "https://example.com/a", sha256: digit.repeat(64), bytes: 1 } },
+  }) as const;
+
+beforeAll(async () => {
+  const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator"), entryOf("ann", "submitter", ["solvn*"])]);
+  cluster = await startCluster({
+    variables: { REPLICAS: "1", TROIKA_TOKENS, LEASE_MS: "600000", MACHINE_FAULT_WAIT_MS: "600000" },
+  });
+  await ready(cluster);
+  client = createClient({ url: cluster.url, token: "ops" });
+  await client.circuits.put("solvent", definition("a"));
+});
+afterAll(() => cluster.stop());
+
+async function send(request: string, body?: string, authorization = "Bearer ops"): Promise<ProblemBody> {
+  const [method = "", path = ""] = request.split(" ");
+  const reply = await cluster.json<ProblemBody>(path, {
+    method,
+    body: body ?? null,
+    headers: { authorization },
+  });
+  expect(reply.text).not.toContain(PRIVATE);
+  return reply.body;
+}
+
+const error = (code: string, fact: string) => ({ code, detail: expect.stringContaining(fact) });
+
+test.each([
+  ["inputs/my input.json", "put @ before the name"],
+  ["@input.json", "instead of --data-raw"],
+  [`leaves[]=${PRIVATE}&leaf_index=0`, "form-encoded"],
+  [`--x\r\nContent-Disposition: form-data; name="a"\r\n\r\n${PRIVATE}`, "instead of -F"],
+  [`'{leaves:[${PRIVATE}]}'`, "cmd.exe"],
+  [`{leaves:[${PRIVATE}]}`, "field names need double quotes"],
+  [`{'leaves': ['${PRIVATE}']}`, "single quotes"],
+  ["{}", "leaves is missing"],
+  ["[object Object]", "JSON.stringify"],
+  [`{"leaves":["${PRIVATE}",]}`, "trailing comma"],
+  [`{"leaves":["${PRIVATE} "]}`, 'leaves[0] contains " "'],
+  ['{"leaves":["1"],"priority":"5"}', "priority must be a number, not a string"],
+])("the body %j is explained", async (body, fact) => {
+  expect(await send(SUBMIT, body)).toMatchObject(error("invalid-request", fact));
+});
+
+test.each([
+  ["GET /tasks", "not-found", "/api/v1/tasks"],
+  ["POST /api/v1/task/merkle", "not-found", "/api/v1/tasks/merkle"],
+  ["GET /api/v2/circuits", "not-found", "/api/v1/circuits"],
+  ["GET /api/v1/api/v1/workers", "not-found", "/api/v1/workers"],
+  ["GET /api/v1/tasks/ID/status", "not-found", "/api/v1/tasks/ID"],
+  ["GET /api/v1/health", "not-found", "/health"],
+  ["GET /replicas/coordinator-1/stauts", "not-found", "/replicas/coordinator-1/status"],
+  ["POST /api/v1/tasks", "method-not-allowed", "POST /api/v1/tasks/{circuit}"],
+  ["POST /api/v1/circuits", "method-not-allowed", "PUT /api/v1/circuits/{circuit}"],
+  ["POST /api/v1/tasks/merkel", "circuit-unknown", "merkle"],
+  ["GET /api/v1/circuits/solvnet", "circuit-unknown", "solvent"],
+  ["DELETE /api/v1/circuits/Solvent", "circuit-unknown", "solvent"],
+])("%s fails with %s, and suggests %s", async (request, code, meant) => {
+  expect(await send(request, request.startsWith("POST") ? "{}" : undefined)).toMatchObject(
+    error(code, `did you mean ${meant}?`),
+  );
+});
+
+test.each([
+  ["%22019b5f3a%22", "jq -r"],
+  ["null", "check that the submission succeeded"],
+  ["019b5f3a", "use the full ID"],
+  ["merkle", "send POST"],
+])("the task ID %s gets a hint", async (id, hint) => {
+  expect((await send(`GET /api/v1/tasks/${id}`)).http_hint).toContain(hint);
+});
+
+test("a suggestion doesn't reveal a circuit that the token excludes, and routes stay out of the detail", async () => {
+  expect(await send("GET /api/v1/circuits/solvnet", undefined, "Bearer ann")).toMatchObject({
+    detail: "there is no circuit solvnet",
+    http_hint: expect.stringContaining("GET /api/v1/circuits"),
+  });
+});
+
+test.each([
+  [PRIVATE, "must start with Bearer"],
+  ["Bearer ", "the token is empty"],
+  ["Bearer $TROIKA_TOKEN", "unexpanded variable"],
+  [`Bearer Bearer ${PRIVATE}`, "contains spaces"],
+])("the Authorization header %j is explained", async (header, fact) => {
+  expect(await send("GET /api/v1/tasks", undefined, header)).toMatchObject(error("unauthorized", fact));
+});
+
+test.each([
+  ["solvent", "already exists with a different wasm file;"],
+  ["merkle", "is a built-in circuit"],
+  ["batch", "is a reserved name"],
+])("registering %s explains why the name is taken", async (name, fact) => {
+  expect(await send(`PUT /api/v1/circuits/${name}`, JSON.stringify(definition("b")))).toMatchObject(
+    error("circuit-exists", fact),
+  );
+});
+
+async function withWorker(run: () => Promise<void>): Promise<void> {
+  const circuits = [await client.circuits.get("merkle")];
+  await client.workers.register({ worker_id: "w", boot_id: "b", max_concurrent_tasks: 4, circuits });
+  await run().finally(() => send("DELETE /api/v1/workers/w"));
+}
+
+test("a waiting task distinguishes having no pool from having no pool for its circuit", async () => {
+  const { task_id } = await client.tasks.submit("solvent", { input: {} });
+  const reason = async () => (await client.tasks.get(task_id)).waiting?.reason;
+  expect(await reason()).toContain("No pool is connected");
+  await withWorker(async () => expect(await reason()).toContain("No worker can prove solvent"));
+});
+
+test("a proof of the wrong statement counts as an attempt, even while the machine is blamed for invalid proofs", () =>
+  withWorker(async () => {
+    for (const leaf of ["1", "2", "3", "4"]) await client.tasks.submit("merkle", { leaves: [leaf] });
+    const spent = [];
+    for (const [i, lease] of (await client.workers.pull("w", { boot_id: "b", max: 4 })).entries()) {
+      const result = { worker_id: "w", proof: {}, public_inputs: i < 3 ? [] : ["1", "2", "3"] };
+      const response = await send(`POST /api/v1/leases/${lease.lease_id}/complete`, JSON.stringify(result));
+      expect(response.code).toBe("proof-invalid");
+      spent.push((await client.tasks.get(lease.task_id)).attempts_spent);
+    }
+    expect(spent.slice(2)).toEqual([0, 1]);
+  }));
