@@ -3,7 +3,7 @@ import { statSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
 import type { FileRecord } from "../../src/state-machine/file-records.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 import { asOwnerOf, isRootAmongOthers } from "../system/ownership.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";

@@ -4,7 +4,7 @@ import type { ClusterView } from "../../src/api/members.ts";
 import { otherRefusals } from "../../src/api/refusals.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { namesExpiry, namesMismatch } from "../../src/protocol/host-mismatch.ts";
-import { explained } from "../connection/target.ts";
+import { explained } from "../connection/errors.ts";
 
 export type View =
   | { readonly name: string; readonly health: Health }

@@ -3,7 +3,7 @@ import { Problem } from "../../process/problem.ts";
 import type { UncheckedHost } from "../../src/api/tokens.ts";
 import type { Client } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 import { PATHS } from "../system/paths.ts";
 import { warn } from "../terminal/output.ts";
 

@@ -6,7 +6,7 @@ import { type BackupFlags, backUp } from "../backup/folder.ts";
 import { abandon, type ImportFlags, importFrom } from "../backup/import.ts";
 import { verify } from "../backup/verify.ts";
 import { wholeNumber, withTarget } from "../connection/flags.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 import { readRecord } from "../hosts/record.ts";
 import { installationOf } from "../system/paths.ts";
 

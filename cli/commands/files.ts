@@ -6,7 +6,8 @@ import type { ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
-import { clientFor, explained } from "../connection/target.ts";
+import { explained } from "../connection/errors.ts";
+import { clientFor } from "../connection/target.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 import { megabytes } from "../terminal/progress.ts";
 

@@ -84,7 +84,7 @@ function addInstallVerbs(command: Command): void {
     .action(async (directory: string | undefined, flags: InstallOptions) => {
       const { thisMachine } = await import("../install/machine.ts");
       const { installHost } = await import("../install/host.ts");
-      const { orProblem } = await import("../connection/target.ts");
+      const { orProblem } = await import("../connection/errors.ts");
       await orProblem("The installation stopped", installHost(thisMachine(), { ...flags, directory }));
     });
   command

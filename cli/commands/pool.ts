@@ -92,7 +92,7 @@ async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
   const { requireSystemdForPool } = await import("../install/foreground.ts");
   const { thisMachine } = await import("../install/machine.ts");
   const { installPool } = await import("../install/pool.ts");
-  const { orProblem } = await import("../connection/target.ts");
+  const { orProblem } = await import("../connection/errors.ts");
   const settings = SETTINGS.flatMap(([variable]) => (env[variable] ? [[variable, env[variable]]] : []));
   requireSystemdForPool(folder, Object.fromEntries(settings));
   await orProblem(

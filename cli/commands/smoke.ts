@@ -18,7 +18,8 @@ import { VERSION } from "../../src/config/version.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { splitOf } from "../cluster/cluster-survey.ts";
 import { required, wholeNumber, withTimeout } from "../connection/flags.ts";
-import { currentToken, explained } from "../connection/target.ts";
+import { explained } from "../connection/errors.ts";
+import { currentToken } from "../connection/target.ts";
 import { namedPath } from "../connection/transfers.ts";
 import { type ProofOptions, prove, readProof } from "../smoke/smoke-proof.ts";
 import { commit, type Timings, timingSteps } from "../smoke/smoke-timings.ts";
@@ -229,10 +230,10 @@ const proof: Check = async ({ client, options, known }) => {
 
 /** A flag that is ignored would let the test pass without the proof that the user has asked for. */
 function requireWholeTask({ circuit, input, file, seal, proof }: SmokeOptions): void {
-  if ((input ?? file ?? seal) !== undefined) required(circuit, "flag --circuit");
+  if ((input ?? file ?? seal) !== undefined) required(circuit, "--circuit flag");
   if (circuit === undefined) return;
   if (!proof) throw new UsageProblem("--circuit can't be used with --no-proof.");
-  if (file === undefined) required(input, "flag --input");
+  if (file === undefined) required(input, "--input flag");
 }
 
 export async function smoke(options: SmokeOptions): Promise<void> {

@@ -8,7 +8,8 @@ import { roleOf } from "../cluster/replica-role.ts";
 import { workerTable } from "../cluster/worker-table.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { requireRunning } from "../connection/running.ts";
-import { clientFor, explained, urlOf } from "../connection/target.ts";
+import { explained } from "../connection/errors.ts";
+import { clientFor, urlOf } from "../connection/target.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 

@@ -9,8 +9,6 @@ import { warn } from "../terminal/output.ts";
 import type { ClusterChoice } from "./flags.ts";
 import { requireRunning } from "./running.ts";
 
-export { explained, orProblem } from "./errors.ts";
-
 export interface Target extends ClusterChoice {
   readonly url: string | undefined;
   /** Gets each answer, whose headers the client does not return. Answers to the client's own probes are among them. */

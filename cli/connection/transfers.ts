@@ -8,7 +8,7 @@ import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, type StoredFile, type UploadOptions } from "../../src/client/index.ts";
 import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
 import { reportingTo, withProgress } from "../terminal/progress.ts";
-import { orProblem } from "./target.ts";
+import { orProblem } from "./errors.ts";
 import { noteUpload } from "./uploads.ts";
 
 export type NamedPaths = Readonly<Record<string, string>>;

@@ -14,7 +14,7 @@ import { readText } from "../../process/files/read-json.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { createClient } from "../../src/client/index.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 import { print, shellWord } from "../terminal/output.ts";
 import { randomToken, tokenEntry, writeTokens } from "../tokens/secrets-file.ts";
 import { addBucket, BUCKET_ID_DIGITS, hasStore } from "./bucket.ts";

@@ -9,7 +9,7 @@ import type { ClusterView } from "../../src/api/members.ts";
 import { ClientError, createClient } from "../../src/client/index.ts";
 import { VERSIONS } from "../../src/protocol/versions.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 
 export const SKIP_FLAG = "--skip-version-check";
 /** Flag of wrangler that updates all replicas at the same time. */

@@ -4,7 +4,6 @@
  */
 
 import { commandLine } from "../../process/installation.ts";
-import { asProblem } from "../connection/errors.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
 import { Problem } from "../../process/problem.ts";
@@ -18,7 +17,8 @@ import type { Sealing } from "../../src/client/sealed.ts";
 import type { EndedTask } from "../../src/client/task-waits.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";
 import { readInput } from "../circuits/input.ts";
-import { clientFor, explained, orProblem, type Target } from "../connection/target.ts";
+import { asProblem, explained, orProblem } from "../connection/errors.ts";
+import { clientFor, type Target } from "../connection/target.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { errorWithCause } from "../tasks/task-error.ts";
 import { print, printJson, shellWord } from "../terminal/output.ts";

@@ -13,7 +13,7 @@ import type { Client, StoredFile } from "../../src/client/index.ts";
 import { openFile } from "../../src/client/sealed-files.ts";
 import { bbFiles } from "../../src/proofs/systems/noir/format.ts";
 import type { TargetFlags } from "../connection/flags.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 import { DiskProblem, transfer } from "../connection/transfers.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { type IdentityFlag, identitiesOf } from "./sealing.ts";

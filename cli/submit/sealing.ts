@@ -9,7 +9,7 @@ import { type Identities, isRecipient } from "../../src/client/age.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type SealedFile, type Sealing, sealFile } from "../../src/client/sealed.ts";
 import { readIdentityFile } from "../../worker-sim/sealed/identity-file.ts";
-import { orProblem } from "../connection/target.ts";
+import { orProblem } from "../connection/errors.ts";
 import { type NamedPaths, transfer } from "../connection/transfers.ts";
 import { reportingTo, withProgress } from "../terminal/progress.ts";
 import { publicNames } from "./public-names.ts";

@@ -8,6 +8,8 @@ function read<Content>(file: string, decode: (bytes: Uint8Array) => Content): Co
   try {
     return decode(readFileSync(file));
   } catch (error) {
+    if (decode === parseJson && error instanceof SyntaxError)
+      throw new Problem(`${file} is not valid JSON (${error.message}).`);
     throw new Problem(sentence(describeError(error, file)));
   }
 }

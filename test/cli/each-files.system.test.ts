@@ -152,7 +152,7 @@ test("each file of a folder is a task with its name, and the next run proves onl
   written("blocks/7.bin", "SEVEN");
   symlinkSync(path("nowhere"), path("blocks/9.bin"));
   expect(await submit(...flags)).toMatch(
-    /Nothing was submitted:\nproofs\/7\.bin already exists.* blocks\/7\.bin.*\nblocks\/9\.bin cannot be read/,
+    /Nothing was submitted:\nproofs\/7\.bin already exists.* blocks\/7\.bin.*\nblocks\/9\.bin doesn't exist/,
   );
 });
 
@@ -166,9 +166,7 @@ test("a file that changes or goes during the run fails alone, and a full store o
   rmSync(path("large/24"));
   await worker.complete(first, "first");
   worker.echo();
-  expect(await running).toMatch(
-    /Waiting to retry: there is no room.*large\/24: .*cannot be read.*\n14 of 15 results/s,
-  );
+  expect(await running).toMatch(/Waiting to retry: .*large\/24: .*doesn't exist.*\n14 of 15 results/s);
   expect(results("of-large")[23]).toBe("{} block=changed!");
 });
 

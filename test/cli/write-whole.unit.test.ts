@@ -62,7 +62,7 @@ test("an earlier result stays whole if only a part of the new one fits", async (
   expect(await save("1")).toHaveLength(3);
   const earlier = contents();
   fillDiskAfter(2);
-  await expect(save("2")).rejects.toThrow("no space left");
+  await expect(save("2")).rejects.toThrow(/no space left/i);
   expect(contents()).toEqual(earlier);
 });
 
@@ -70,8 +70,8 @@ test("a full disk destroys no secrets file and leaves no empty key", async () =>
   const file = join(out, "secrets.json");
   writeFileSync(file, '{"OTHER":"secret"}');
   fillDiskAfter(0);
-  await expect(troika("token", "ann", "prover", "--file", file)).rejects.toThrow("no space left");
-  await expect(troika("key", join(out, "troika.key"))).rejects.toThrow("no space left");
+  await expect(troika("token", "ann", "prover", "--file", file)).rejects.toThrow(/no space left/i);
+  await expect(troika("key", join(out, "troika.key"))).rejects.toThrow(/no space left/i);
   expect(contents()).toEqual({ "secrets.json": '{"OTHER":"secret"}' });
 });
 

@@ -133,7 +133,7 @@ test("the command line leaves no file behind a refused submission", async () => 
   await writeFile(path, "refused");
   const before = bucket.objects.size;
   const submitted = cli("bob", "submit", "job", '{"input":{},"priority":"high"}', "--file", `secret=${path}`);
-  await expect(submitted).rejects.toThrow("not accepted");
+  await expect(submitted).rejects.toThrow(/priority.*invalid-request/);
   await expect.poll(() => bucket.objects.size, PATIENT).toBeLessThanOrEqual(before);
   expect((await as("bob").files.list()).items).toEqual([]);
 });

@@ -103,7 +103,7 @@ async function damageFile() {
   const file = join(host, "variables.json");
   const whole = readFileSync(file, "utf8");
   for (const [text, reason] of [
-    [whole.slice(0, 20), "cannot be read"],
+    [whole.slice(0, 20), "is not valid JSON"],
     ["{}", "has no tokens"],
   ] as const) {
     writeFileSync(file, text);
