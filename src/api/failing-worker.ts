@@ -3,9 +3,12 @@ import { FAILING_FROM } from "../state-machine/records.ts";
 import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
 
+/** A pool reports this code only after it has ruled out its own machine. */
+const isMismatch = (error = ""): boolean => error.startsWith("wasm-mismatch:");
+
 /** Whether the worker's state is shown as failing. A single fault of its machine is only explained below it. */
 export function isFlagged({ failing, state }: Pick<WorkerView, "failing" | "state">): boolean {
-  return state !== "dead" && (failing?.failures ?? 0) >= FAILING_FROM;
+  return state !== "dead" && (failing?.failures ?? 0) >= FAILING_FROM && !isMismatch(failing?.error);
 }
 
 export function failingText({ failures, final_errors, error }: NonNullable<WorkerView["failing"]>): string {
@@ -15,6 +18,7 @@ export function failingText({ failures, final_errors, error }: NonNullable<Worke
       ? "Tasks that no other worker can prove will wait until it is fixed."
       : `${final_errors} of these tasks failed permanently. If their inputs are valid, fix the worker and retry them.`;
   const last = error === undefined ? "" : ` Last error: ${headline(error)}`;
+  if (isMismatch(error)) return `${attempts} failed, most recently because of a circuit's files.${last}`;
   return `${attempts} failed. ${effect}${last}`;
 }
 

@@ -80,6 +80,28 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.getByText(`bit[${public_inputs.length - 1}]`).waitFor();
   });
 
+  test("a circuit's inputs appear on its page and in the form, and a failed task shows how to reproduce it", async () => {
+    await client.circuits.put("listed", {
+      system: "groth16",
+      verifying_key: recorded("mul").verifying_key,
+      signals: [{ name: "o" }, { name: "p", from: "input" }],
+      inputs: [{ name: "p" }, { name: "balances", count: 4 }],
+    });
+    for (const view of ["circuits", "submit"]) {
+      await page.goto(`/dashboard#/${view}/listed`);
+      await page.getByText(view === "submit" ? "expects p, balances[4]" : "p, balances[4]").waitFor();
+    }
+    const { task_id } = await client.tasks.submit("listed", { input: { p: 2 } });
+    const worker = { worker_id: "failing", boot_id: "boot", max_concurrent_tasks: 1 };
+    await client.workers.register({ ...worker, circuits: [await client.circuits.get("listed")] });
+    const [lease] = await client.workers.pull("failing", { boot_id: "boot", max: 1, wait: 10 });
+    const failure = { error_code: "invalid-input", message: "a constraint failed", retryable: false };
+    await client.workers.fail(lease?.lease_id ?? "", { worker_id: "failing", ...failure });
+    await page.goto(`/dashboard#/tasks/${task_id}`);
+    await page.getByText(`troika pool --try ${task_id} --provers-file`).waitFor();
+    await page.getByText("the operator role").waitFor();
+  });
+
   test("an external result is listed with the task's files, and nothing calls it verified", async () => {
     await client.circuits.put("stark", { system: "external" });
     const input = await client.files.upload(bytesOf("input", 3_000));

@@ -1,6 +1,8 @@
 /** What one seed draws: circuits, unequal machines, tasks, and the incidents of a stormy time after which the first machine works. */
-import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
 import { Random } from "../simulation/random.ts";
+
+/** The last rules that schedule differently from today's. */
+export const OLDER_SCHEDULING_RULES = 12;
 
 export interface CircuitPlan {
   readonly name: string;
@@ -122,7 +124,10 @@ export function withFinalising(scenario: Scenario): Scenario {
   const at = Math.round(
     random.chance(0.25) ? fault_wait_ms * (1 + random.next()) : (fault_wait_ms / 2) * random.next() ** 2,
   );
-  return { ...scenario, incidents: [...incidents, { type: "upgrade", from: AUTOMATIC_RULES, at, ms: 0 }] };
+  return {
+    ...scenario,
+    incidents: [...incidents, { type: "upgrade", from: OLDER_SCHEDULING_RULES, at, ms: 0 }],
+  };
 }
 
 export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario {

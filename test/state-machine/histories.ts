@@ -397,7 +397,10 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
       return { type: "append-event", kind: "Kind", body, ...key };
     }
     case "circuit":
-      return putCircuit(`r${one.circuit}`, { key: `k${one.key}`, url: `u${one.url}` });
+      return {
+        ...putCircuit(`r${one.circuit}`, { key: `k${one.key}`, url: `u${one.url}` }),
+        ...(one.url === 1 && { inputs: [{ name: "salt", count: 1 }] }),
+      };
     case "retire":
       return { type: "retire-circuit", name: `r${one.circuit}` };
     case "operate": {

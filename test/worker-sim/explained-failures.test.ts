@@ -110,6 +110,9 @@ test("tasks of an old wasm with a new zkey fail as wasm-mismatch, even when seal
       status: "failed",
       error: expect.stringMatching(/^wasm-mismatch: .*don't match/),
     });
+  const { output } = await troika("workers");
+  expect(output).toContain("because of a circuit's files");
+  expect(output).not.toContain("failing");
   expect(await finished("mul", { input: CIRCUITS.mul.input })).toMatchObject({ status: "completed" });
   await expect(add("tried", mul2.wasm, mul.zkey, "--try", at("input.json"))).rejects.toThrow("don't match");
 });
