@@ -22,7 +22,11 @@ export async function errorWithCause(
 }
 
 /** Returns a new paragraph with the command that reproduces the task's failure, or "" if there is none. */
-export async function reproduceHint(client: Client, task: TaskView, target: Target): Promise<string> {
+export async function reproduceHint(
+  client: Client,
+  task: TaskView,
+  target: Partial<Target>,
+): Promise<string> {
   if (!hasFailedAttempt(task)) return "";
   // The task's own error matters more than this hint, so a failed lookup must not replace it.
   const circuit = await client.circuits.get(task.circuit, { retry_for_ms: 0 }).catch(() => undefined);

@@ -171,16 +171,16 @@ describe("the calculators of accepted proofs", () => {
 describe("an input list", () => {
   const inputs = [{ name: "salt", count: 1 }];
   const listed = ({ coordinator }: Machine) =>
-    coordinator.query({ type: "circuit", name: "age", inputs: true })?.inputs;
+    coordinator.query({ type: "circuit", name: "age", inputs: true });
 
   test("can be added later, survives a registration without one, and is shown only on request", () => {
     const machine = machineWithCircuit();
     const before = shown(machine);
     machine.apply(Object.assign(putCircuit("age"), { inputs }));
     machine.apply(putCircuit("age"));
-    expect(listed(machine)).toEqual(inputs);
+    expect(listed(machine)).toMatchObject({ inputs });
     expect(shown(machine)).toEqual(before);
-    expect(machine.coordinator.query({ type: "circuits", limit: 1 }).items[0]).not.toHaveProperty("inputs");
+    expect(machine.coordinator.query({ type: "circuits", limit: 1 })).not.toHaveProperty("items.0.inputs");
   });
 
   test("is neither stored nor imported by rules 13", () => {

@@ -26,7 +26,7 @@ test("the command says how to finalize, and works afterwards", async () => {
     await client.fault(name, "reset");
     await expect.poll(async () => (await client.health(name)).raft.rules).toBeDefined();
   }
-  await expect(troika("token", "gpu", "prover")).rejects.toThrow(/cluster finalize.*Nothing was changed/s);
+  await expect(troika("token", "gpu", "prover")).rejects.toThrow(/Nothing was changed.*cluster finalize/s);
   await expect(troika("token", "ops", "--revoke")).rejects.toThrow(/cluster finalize.*use --file/);
   expect((await troika("token", "--list")).output).toMatch(/^ops .* variable$/m);
 

@@ -145,8 +145,8 @@ export const pool: readonly Mutation[] = [
     id: "reads-for-users-elsewhere",
     fault: "clients of a cluster can let a pool on one of its hosts read from services there",
     file: "worker-sim/pool/storage.ts",
-    before: "loopback: token === undefined && ",
-    after: "loopback: ",
+    before: "allowsLoopback(urls, token)",
+    after: "allowsLoopback(urls, undefined)",
     killer: test(
       "test/worker-sim/pool-group.test.ts",
       "a pool with a token reads nothing from its own machine, because users elsewhere choose URLs too",
