@@ -178,7 +178,7 @@ test.concurrent("all hosts of a grown cluster get new addresses", async (context
   await operator.move(ALL);
   // One host has no majority. It still reaches its own replica, and says where it looks for the others.
   await operator.start(TWO);
-  await expect.poll(() => operator.log, PATIENT).toContain(`at ${old}`);
+  await expect.poll(() => operator.log, PATIENT).toContain(`tried ${old}`);
   await operator.text(TWO, "/readyz");
   const saved = join(operator.root, "saved.jsonl");
   await operator.run("export", saved, "--stale", "--url", `${operator.url(TWO)}/replicas/${TWO}`);
