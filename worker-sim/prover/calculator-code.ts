@@ -4,44 +4,10 @@
 // loops. The patch skips the exponent's leading zero bytes, which only square the number 1. It applies only to a function whose
 // code is known here instruction by instruction.
 
-const SECTION = { import: 2, memory: 5, code: 10 };
-const HEAD_BYTES = 8;
-const PAGE_BYTES = 65_536;
+import { HEAD_BYTES, PAGE_BYTES, Reader, SECTION, sized } from "./wasm-binary.ts";
+
 /** The field arithmetic comes first in a calculator, so the search ends early. */
 const FUNCTIONS_SEARCHED = 64;
-
-/** Throws `RangeError` at the end of its bytes. */
-class Reader {
-  at = 0;
-  readonly bytes: Buffer;
-
-  constructor(bytes: Uint8Array) {
-    this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  }
-
-  /** Reads an unsigned LEB128 number. */
-  number(): number {
-    for (let value = 0, weight = 1; ; weight *= 128) {
-      const byte = this.bytes.readUInt8(this.at++);
-      value += (byte & 127) * weight;
-      if (byte < 128) return value;
-    }
-  }
-
-  /** Reads a length and that many bytes. */
-  sized(): Buffer {
-    const length = this.number();
-    this.at += length;
-    if (!(this.at <= this.bytes.length)) throw new RangeError("the module is cut off");
-    return this.bytes.subarray(this.at - length, this.at);
-  }
-}
-
-const leb128 = (n: number): number[] => (n < 128 ? [n] : [(n & 127) | 128, ...leb128(n >>> 7)]);
-
-function sized(...parts: Uint8Array[]): Uint8Array[] {
-  return [Buffer.from(leb128(parts.reduce((sum, { length }) => sum + length, 0))), ...parts];
-}
 
 /** `start` and `end` enclose the section's length and content. Throws `RangeError` if there is no such section. */
 function sectionOf(code: Uint8Array, id: number): { start: number; end: number; content: Reader } {

@@ -36,15 +36,16 @@ const OP = {
   simd: 0xfd,
 };
 
-const unsigned = (n: number): Code => (n < 128 ? [n] : [(n & 127) | 128, unsigned(n >> 7)]);
-const signed = (n: number): Code => (n >= -64 && n < 64 ? [n & 127] : [(n & 127) | 128, signed(n >> 7)]);
-const list = (items: Code): Code => [unsigned(items.length), items];
+export const unsigned = (n: number): Code => (n < 128 ? [n] : [(n & 127) | 128, unsigned(n >>> 7)]);
+export const signed = (n: number): Code =>
+  n >= -64 && n < 64 ? [n & 127] : [(n & 127) | 128, signed(n >> 7)];
+export const list = (items: Code): Code => [unsigned(items.length), items];
 const name = (text: string): Code => list([...Buffer.from(text)]);
 const sized = (code: Code): Code => list(flatten(code));
 const codeOf = (address: Address): Code =>
   typeof address === "number" ? [OP.integer, signed(address)] : address;
 
-function flatten(code: Code, bytes: number[] = []): number[] {
+export function flatten(code: Code, bytes: number[] = []): number[] {
   for (const part of code) {
     if (typeof part === "number") bytes.push(part);
     else flatten(part, bytes);

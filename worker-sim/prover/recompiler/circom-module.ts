@@ -1,0 +1,170 @@
+// Parses a witness calculator, and checks that circom 2.0 to 2.2 generated it for BN254.
+//
+// Such a module starts with a fixed library of field arithmetic. A small runtime for inputs, outputs and
+// messages follows, and then the circuit's own functions and templates.
+
+import { createHash } from "node:crypto";
+import { bytesToNumberLE } from "@noble/curves/utils.js";
+import { HEAD_BYTES, Reader, SECTION } from "../wasm-binary.ts";
+import { ANY, match, recognize } from "./decode.ts";
+import { type Code, int32, local, OP, TYPE } from "./instructions.ts";
+import { P, SLOT_BYTES } from "./representation.ts";
+
+/** The positions of functions in circom's library. Those before `copy` work on raw integers instead of slots. */
+export const LIBRARY = { copy: 33, isTrue: 35, toLongNormal: 39, toInt: 43, areEqual: 46, length: 81 };
+export const OPERATORS = {
+  negate: 41,
+  "+": 44,
+  "-": 45,
+  "==": 48,
+  "!=": 49,
+  ">": 50,
+  ">=": 51,
+  "<": 52,
+  "<=": 53,
+  "*": 54,
+  "\\": 55,
+  "%": 56,
+  "/": 58,
+  "**": 59,
+  "<<": 68,
+  ">>": 69,
+  "&": 71,
+  "|": 73,
+  "^": 75,
+  "~": 77,
+  "&&": 78,
+  "||": 79,
+  "!": 80,
+};
+export type Operator = keyof typeof OPERATORS;
+export const isUnary = (operator: Operator): boolean => ["negate", "~", "!"].includes(operator);
+
+/** Truncated SHA-256 hashes of the library. They differ because the number of imports shifts the indexes in calls. */
+const LIBRARY_HASHES = ["6f86317cec6964d429f0f1861bccab4d", "9262c5d92077f59e7db7468e9b932c1a"];
+const LATEST_MINOR_VERSION = 2;
+const ADDRESS = { stackPointer: 0, prime: 608 };
+
+export interface Segment {
+  readonly address: number;
+  /** A view into the data section, which can be modified in place. */
+  readonly bytes: Buffer;
+}
+
+export interface CircomFunction {
+  readonly exportName: string | undefined;
+  readonly parameters: number;
+  readonly body: Buffer;
+}
+
+export interface CircomModule {
+  readonly sections: ReadonlyMap<number, Buffer>;
+  readonly typeCount: number;
+  /** Imports are numbered first, so this is the index of `functions[0]`. */
+  readonly importCount: number;
+  readonly functions: readonly CircomFunction[];
+  readonly stackPointer: Segment;
+  readonly constants: Segment;
+  /** The address of the first signal's slot. */
+  readonly signals: number;
+  /** The address of a list that contains the signal index of each witness value. */
+  readonly witnessList: number;
+}
+
+function readSections(file: Uint8Array): Map<number, Buffer> {
+  const reader = new Reader(Buffer.from(file.subarray(HEAD_BYTES)));
+  const sections = new Map<number, Buffer>();
+  while (reader.at < reader.bytes.length) {
+    const id = reader.number();
+    recognize(Object.values(SECTION).includes(id), "section");
+    sections.set(id, reader.sized());
+  }
+  return sections;
+}
+
+function readList<Item>(section: Buffer | undefined, readItem: (reader: Reader) => Item): Item[] {
+  recognize(section, "set of sections");
+  const reader = new Reader(section);
+  const items: Item[] = [];
+  for (let left = reader.number(); left > 0; left--) items.push(readItem(reader));
+  return items;
+}
+
+function readParameterCount(reader: Reader): number {
+  recognize(reader.skip([TYPE.function]), "type");
+  const [parameters, _results] = [reader.sized(), reader.sized()];
+  return parameters.length;
+}
+
+function readImport(reader: Reader): void {
+  const [_module, _name] = [reader.sized(), reader.sized()];
+  recognize(match(reader, 0, ANY), "import");
+}
+
+function readExport(reader: Reader): [functionIndex: number, name: string] {
+  const [name, kind, index] = [reader.sized().toString(), reader.number(), reader.number()];
+  return [kind === 0 ? index : -1, name];
+}
+
+function readSegment(reader: Reader): Segment {
+  const [address] = match(reader, 0, OP.const32, ANY, OP.end) ?? [];
+  recognize(address !== undefined, "data segment");
+  return { address, bytes: reader.sized() };
+}
+
+/** Returns the numbers at each `ANY` in the start of an exported function, or none if there is no such export. */
+function matchExport(functions: readonly CircomFunction[], name: string, ...pattern: Code): number[] {
+  const body = functions.find(({ exportName }) => exportName === name)?.body;
+  const found = body === undefined ? [] : match(new Reader(body), pattern);
+  recognize(found, name);
+  return found;
+}
+
+function checkCompiler(functions: readonly CircomFunction[]): void {
+  const hash = createHash("sha256");
+  for (const { body } of functions.slice(0, LIBRARY.length)) hash.update(body);
+  recognize(LIBRARY_HASHES.includes(hash.digest("hex").slice(0, 32)), "field library");
+  const [major] = matchExport(functions, "getVersion", 0, OP.const32, ANY);
+  const [minor = 0] = matchExport(functions, "getMinorVersion", 0, OP.const32, ANY);
+  recognize(major === 2 && minor <= LATEST_MINOR_VERSION, "version of circom");
+}
+
+/** Parses a copy of the file. Throws `Unrecognized`, or `RangeError` if the file is truncated. */
+export function parseCalculator(file: Uint8Array): CircomModule {
+  const sections = readSections(file);
+  const importCount = readList(sections.get(SECTION.import), readImport).length;
+  const parameterCounts = readList(sections.get(SECTION.type), readParameterCount);
+  const exportNames = new Map(readList(sections.get(SECTION.export), readExport));
+  const types = readList(sections.get(SECTION.function), (reader) => reader.number());
+  const functions = readList(sections.get(SECTION.code), (reader) => reader.sized()).map((body, i) => {
+    return {
+      exportName: exportNames.get(importCount + i),
+      parameters: parameterCounts[types[i] ?? 0] ?? 0,
+      body,
+    };
+  });
+  checkCompiler(functions);
+
+  const segments = readList(sections.get(SECTION.data), readSegment);
+  const segmentAt = (address: number) => segments.findLast((segment) => segment.address === address);
+  const prime = segmentAt(ADDRESS.prime);
+  recognize(prime && bytesToNumberLE(prime.bytes) === P, "field");
+  const [stackPointer, constants] = [segmentAt(ADDRESS.stackPointer), segments.at(-1)];
+  recognize(stackPointer && constants && constants.bytes.length % SLOT_BYTES === 0, "data");
+  recognize(
+    constants.address + constants.bytes.length === stackPointer.bytes.readUInt32LE(),
+    "memory layout",
+  );
+
+  // getWitness(i) starts by computing `witnessList[i] * 40 + signals`.
+  const [witnessList, signals] = matchExport(
+    functions,
+    "getWitness",
+    [1, 1, TYPE.i32],
+    [OP.const32, ANY, local(0), int32(2), OP.shl32, OP.add32, OP.load32, 2, 0],
+    [int32(SLOT_BYTES), OP.mul32, OP.const32, ANY, OP.add32],
+  );
+  recognize(witnessList !== undefined && signals !== undefined, "exports");
+  const typeCount = parameterCounts.length;
+  return { sections, typeCount, importCount, functions, stackPointer, constants, signals, witnessList };
+}

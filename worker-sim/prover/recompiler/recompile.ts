@@ -1,0 +1,105 @@
+// Recompiles a circom witness calculator, so that it computes the same witness several times faster.
+//
+// Start with representation.ts, which explains how field elements become machine words. The steps are:
+//
+// 1. circom-module.ts parses the calculator, and checks that we know its compiler and its field.
+// 2. translate.ts rewrites each template and function, and inlines the cases in fast-paths.ts.
+// 3. routines.ts generates the complete operators, from limbs.ts and field.ts.
+// 4. runtime.ts converts the inputs, and read-witness.ts converts the result.
+//
+// Anything unexpected rejects the entire calculator. ../recompiled-calculators.ts decides when a pool
+// recompiles, and how far it trusts the result.
+
+import { invert } from "@noble/curves/abstract/modular.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { list, unsigned } from "../common/generator.ts";
+import { HEAD_BYTES, PAGE_BYTES, Reader, SECTION, sized } from "../wasm-binary.ts";
+import { LIBRARY, parseCalculator, type Segment } from "./circom-module.ts";
+import { recognize } from "./decode.ts";
+import { bytesOf, type Code, int32, OP } from "./instructions.ts";
+import type { WitnessLocation } from "./read-witness.ts";
+import { LIMBS_OFFSET, P, planMemory, SLOT_BYTES, wordOfConstant } from "./representation.ts";
+import { ROUTINE_TYPE, routineBodies, SCRATCH_SLOTS } from "./routines.ts";
+import { adaptRuntime, INPUT_COPIER_TYPE, inputCopierBody } from "./runtime.ts";
+import { type Constants, translate } from "./translate.ts";
+
+/** Node's type declarations lack WebAssembly. */
+declare const WebAssembly: { readonly Module: new (bytes: Uint8Array) => object };
+
+/** The flags in the last byte of a slot's header, in circom's format. */
+const FLAG = { long: 0x80, montgomery: 0x40 };
+const FROM_MONTGOMERY = invert(1n << 256n, P);
+/** V8 keeps the machine code of both its compilers, for up to about this many bytes per byte of WebAssembly. */
+const MACHINE_CODE_RATIO = 10;
+
+/** It can be sent to other threads, which then share its machine code. */
+export interface Recompiled {
+  readonly module: object;
+  readonly witness: WitnessLocation;
+  /** An estimate of the memory that the module occupies. */
+  readonly moduleBytes: number;
+  /** The size of the signals and other static data, which every instance of either calculator needs. */
+  readonly dataBytes: number;
+}
+
+/** Converts the constants' limbs in place, and returns their words. */
+function convertConstants({ address, bytes }: Segment): Constants {
+  const words = new Map<number, bigint>();
+  for (let at = 0; at < bytes.length; at += SLOT_BYTES) {
+    const flags = bytes.readUInt8(at + LIMBS_OFFSET - 1);
+    const limbs = bytes.subarray(at + LIMBS_OFFSET, at + SLOT_BYTES);
+    const value =
+      flags & FLAG.long
+        ? bytesToNumberLE(limbs) * (flags & FLAG.montgomery ? FROM_MONTGOMERY : 1n)
+        : P + BigInt(bytes.readInt32LE(at));
+    const element = value % P;
+    limbs.set(numberToBytesLE(element, limbs.length));
+    words.set(address + at, wordOfConstant(element, address + at));
+  }
+  return words;
+}
+
+function append(sections: Map<number, Buffer>, id: number, items: Code): void {
+  const reader = new Reader(sections.get(id) ?? bytesOf(0));
+  const count = bytesOf(unsigned(reader.number() + items.length));
+  sections.set(id, Buffer.concat([count, reader.bytes.subarray(reader.at), bytesOf(items)]));
+}
+
+/** Throws if the calculator is unrecognized or malformed. */
+export function recompile(original: Uint8Array): Recompiled {
+  const circom = parseCalculator(original);
+  const { functions, importCount, typeCount, stackPointer } = circom;
+  const dataBytes = stackPointer.bytes.readUInt32LE();
+  const layout = planMemory(circom.signals, dataBytes, SCRATCH_SLOTS);
+  recognize(layout.pages * PAGE_BYTES < 2 ** 32, "memory size");
+  stackPointer.bytes.writeUInt32LE(layout.stack);
+  const constants = convertConstants(circom.constants);
+
+  const inputCopier = importCount + functions.length;
+  const target = { layout, library: importCount, routines: inputCopier + 1 };
+  const translated = functions.map((source, position) => {
+    if (position < LIBRARY.length) return source.body;
+    return translate(source, target, constants) ?? adaptRuntime(source, target, inputCopier);
+  });
+  const routines = routineBodies(target);
+  const bodies = [...translated, inputCopierBody(target), ...routines];
+  const code = Buffer.concat([bytesOf(unsigned(bodies.length)), ...bodies.flatMap((body) => sized(body))]);
+
+  const sections = new Map(circom.sections).set(SECTION.code, code);
+  append(sections, SECTION.type, [INPUT_COPIER_TYPE, ROUTINE_TYPE]);
+  append(sections, SECTION.function, [typeCount, ...routines.map(() => typeCount + 1)].map(unsigned));
+  // The first signal is always 1.
+  append(sections, SECTION.data, [[0, int32(layout.cells), OP.end, list([1])]]);
+  // The memory's maximum size equals its initial size.
+  sections.set(SECTION.memory, bytesOf(list([[1, unsigned(layout.pages), unsigned(layout.pages)]])));
+  const file = Buffer.concat([
+    original.subarray(0, HEAD_BYTES),
+    ...[...sections].flatMap(([id, content]) => [bytesOf(id), ...sized(content)]),
+  ]);
+  return {
+    module: new WebAssembly.Module(file),
+    witness: { list: circom.witnessList, cells: layout.cells },
+    moduleBytes: file.length + MACHINE_CODE_RATIO * code.length,
+    dataBytes,
+  };
+}

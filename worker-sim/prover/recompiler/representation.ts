@@ -1,0 +1,70 @@
+// How a recompiled calculator represents field elements, and where it stores them.
+//
+// circom keeps each signal, variable and temporary value in a 40-byte *slot*, and passes the addresses of
+// slots to its operators. Most values are only bits or counters, so we pass a 64-bit *word* instead:
+//
+// - An element from -2^60 up to 2^60 - 1 (modulo P) is *small*. Its word is that number.
+// - Any other element is *large*. Its word is a tag plus the address of a slot, whose last 32 bytes contain
+//   the element as four 64-bit *limbs*, fully reduced and not in Montgomery form.
+//
+// An element that can be small always is, so a small and a large element are never equal.
+//
+// Each slot's word is stored in an 8-byte *cell*, in a separate array. Small values therefore touch only a
+// fifth of the pages, which matters because every witness starts with fresh memory. A cell's word refers
+// either to its own slot or to a constant, so overwriting one variable never changes another.
+//
+//     | circom's tables | signals | components | constants | scratch | stack | cells |
+//
+// Everything up to the constants stays where circom put it. The cells end exactly where the memory does, so a
+// stack overflow traps.
+
+import { PAGE_BYTES } from "../wasm-binary.ts";
+
+/** The order of BN254's scalar field. */
+export const P = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
+export const SMALL_BITS = 60;
+export const SMALL_LIMIT = 1n << BigInt(SMALL_BITS);
+/** A constant's limbs never change, so its word can be copied without them. */
+export const CONSTANT_TAG = 1n << 62n;
+export const VARIABLE_TAG = CONSTANT_TAG + (1n << 32n);
+
+export const SLOT_BYTES = 40;
+export const CELL_BYTES = 8;
+export const LIMBS_OFFSET = 8;
+export const CELLS_PER_SLOT = SLOT_BYTES / CELL_BYTES;
+/**
+ * The inverse of 5 modulo 2^32. Multiplying by it converts a distance between slots into the distance between
+ * their cells. Unlike a division, it distributes over the terms of an address, so most of it is constant-folded.
+ */
+export const ONE_FIFTH = 0xcccccccd | 0;
+/** Unused stack space costs only addresses. */
+const STACK_SLOTS = 1_600_000;
+
+/** The addresses at which the regions start. All slots with cells are a multiple of 40 bytes apart. */
+export interface Layout {
+  readonly signals: number;
+  readonly scratch: number;
+  readonly stack: number;
+  readonly cells: number;
+  readonly pages: number;
+}
+
+/** Appends our regions to circom's static data, which ends at `dataEnd`. */
+export function planMemory(signals: number, dataEnd: number, scratchSlots: number): Layout {
+  const staticSlots = Math.ceil((dataEnd - signals) / SLOT_BYTES);
+  const slots = staticSlots + scratchSlots + STACK_SLOTS;
+  const scratch = signals + staticSlots * SLOT_BYTES;
+  const pages = Math.ceil((signals + slots * (SLOT_BYTES + CELL_BYTES)) / PAGE_BYTES);
+  const cells = pages * PAGE_BYTES - slots * CELL_BYTES;
+  return { signals, scratch, stack: scratch + scratchSlots * SLOT_BYTES, cells, pages };
+}
+
+/** Maps a slot's address to its cell's address, modulo 2^32. */
+export function cellAt({ signals, cells }: Layout, slot: number): number {
+  return (cells + Math.imul(slot - signals, ONE_FIFTH)) >>> 0;
+}
+
+export function wordOfConstant(element: bigint, slot: number): bigint {
+  if (element < SMALL_LIMIT) return element;
+  return element >= P - SMALL_LIMIT ? element - P : CONSTANT_TAG + BigInt(slot);
+}

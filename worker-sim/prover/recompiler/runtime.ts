@@ -1,0 +1,57 @@
+// Adapts the three functions of circom's runtime that access slots.
+
+import { type CircomFunction, LIBRARY } from "./circom-module.ts";
+import { decodeFunction, recognize } from "./decode.ts";
+import { bytesOf, type Code, call, int32, local, OP, store, TYPE, widen } from "./instructions.ts";
+import { variable } from "./linear.ts";
+import { callRoutine, type Target } from "./routines.ts";
+import { cellOfSlot } from "./translate.ts";
+
+const NO_LOCALS = 0;
+export const INPUT_COPIER_TYPE: Code = [TYPE.function, 2, TYPE.i32, TYPE.i32, 0];
+
+/** Generates a replacement for circom's `copy(signal, input)`, where the input is in circom's format. */
+export function inputCopierBody(target: Target): Buffer {
+  const cell = cellOfSlot(target.layout, variable(local(0)));
+  return bytesOf(
+    NO_LOCALS,
+    store(cell, 0, callRoutine(target, "fromCircom")(widen(local(1)), 0, cell)),
+    OP.end,
+  );
+}
+
+/**
+ * Returns the new body of a function that belongs to neither the library nor the circuit.
+ *
+ * @param inputCopier The index of the function from `inputCopierBody`.
+ * @throws {Unrecognized} If the function passes slots to the library in an unexpected way.
+ */
+export function adaptRuntime(
+  { body, exportName }: CircomFunction,
+  { library }: Target,
+  inputCopier: number,
+): Buffer {
+  const { locals, instructions } = decodeFunction(body);
+  const callees = instructions.map(({ opcode, immediate }) =>
+    opcode === OP.call ? immediate - library : -1,
+  );
+  const slotCalls = callees.filter((position) => position >= LIBRARY.copy && position < LIBRARY.length);
+  const callsExactly = (...positions: number[]) => slotCalls.join() === positions.join();
+
+  if (exportName === "setInputSignal") {
+    // circom stores an input as a 32-bit integer if the two are equal, and otherwise copies it. We always copy.
+    recognize(callsExactly(LIBRARY.toInt, LIBRARY.areEqual, LIBRARY.copy), exportName);
+    const patched = instructions.map(({ code }, i) => {
+      if (callees[i] === LIBRARY.areEqual) return [OP.drop, OP.drop, int32(0)];
+      return callees[i] === LIBRARY.copy ? call(inputCopier)() : code;
+    });
+    return bytesOf(locals, patched);
+  }
+  // read-witness.ts replaces this function.
+  if (exportName === "getWitness") return bytesOf(NO_LOCALS, OP.unreachable, OP.end);
+  // This function passes a value to `log()`, whose output the pool discards.
+  if (callsExactly(LIBRARY.copy, LIBRARY.toLongNormal) && instructions.length === 6)
+    return bytesOf(NO_LOCALS, OP.end);
+  recognize(callsExactly(), "runtime function");
+  return body;
+}
