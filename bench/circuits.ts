@@ -21,6 +21,7 @@
 //     node bench/circuits.ts frequent 6      # the same once the key has derived points, and their derivation; AGAINST adds a commit
 //     node bench/circuits.ts frequent ZKEY WASM CALCULATOR INPUT.json    # CALCULATOR may be ""
 //     node bench/circuits.ts against ZKEY WASM INPUT.json    # a key's first and later tasks, against the commit AGAINST
+//     node bench/circuits.ts witness WASM INPUT.json [CALCULATOR]    # a recompiled calculator against the original and C++
 //     node bench/circuits.ts lone 120        # one proof at a time against rapidsnark, with this many Poseidon hashes
 //     node bench/circuits.ts hand-over 1040000
 //     node bench/circuits.ts systems 13      # PLONK and FFLONK against Groth16, with this many Poseidon hashes
@@ -51,6 +52,7 @@ import { measureSaturatedDerivation } from "./provers/saturated.ts";
 import { sha256Job, sha256Paths } from "./provers/sha256.ts";
 import { compareSystems } from "./provers/systems.ts";
 import { compareWholeTasks } from "./provers/whole-task.ts";
+import { compareWitnesses } from "./provers/witness.ts";
 
 const PROOFS_OF_EACH = 7;
 
@@ -235,6 +237,9 @@ else if (what === "files") {
 } else if (what === "against") {
   const [zkey = "", wasm = "", input = ""] = operands.map((path) => resolve(path));
   await compareWithOtherCommit({ zkey, wasm, calculator: "", input });
+} else if (what === "witness") {
+  const [wasm = "", input = "", calculator] = operands.map((path) => resolve(path));
+  await compareWitnesses(wasm, input, calculator);
 } else if (what === "lone") {
   const { RAPIDSNARK_DIR } = process.env;
   if (!RAPIDSNARK_DIR)

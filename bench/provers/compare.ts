@@ -74,7 +74,7 @@ export async function timeInTurns(
 /** Compares the first contender with each of the others. */
 export function printComparison(
   work: string,
-  contenders: readonly Contender[],
+  contenders: readonly Pick<Contender, "name">[],
   times: readonly number[][],
 ): void {
   const [own = []] = times;

@@ -1,26 +1,23 @@
-// The processor time of a whole task, from its input to its verified proof, in a real pool with a witness command. It includes the pool's
+// The processor time of a whole task, from its input to its verified proof, in real pools with the wasm and with a witness command. It includes a pool's
 // child processes and its requests, but not the cluster. The peer is the same calculator with rapidsnark, whose key stays loaded. The
 // cluster verifies the peer's proofs, so the peer pays for no verification.
 
-import { execFile, execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
-import { promisify } from "node:util";
 import { createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../../test/cluster/harness.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
 import type { ThreadProof } from "../../worker-sim/prover/thread-job.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
-import { lineOf } from "../figure.ts";
 import { startPool } from "../pool.ts";
 import { type Contender, printComparison, proveMany, timeInTurns } from "./compare.ts";
 
 const CORES = availableParallelism();
 const CIRCUIT = "measured";
-/** Each pool first makes this many proofs. The built-in prover precomputes points only for a key that is used often. */
+/** Each pool first makes this many proofs. It precomputes points and recompiles the calculator only for a circuit that is used often. */
 export const WARM_UP = Number(process.env.WARM_UP ?? 2 * CORES);
 export const TASKS_PER_TURN = Number(process.env.TASKS_PER_TURN ?? 2 * CORES);
 
@@ -55,17 +52,6 @@ export function peerContender(
       return exit;
     },
   };
-}
-
-function calculatorContenders(paths: TaskPaths, input: object, folder: string): readonly Contender[] {
-  const { run, close } = startThreads(1, 1);
-  const witness_file = join(folder, "alone.wtns");
-  const job = { circuit: CIRCUIT, task_id: "bench", input, files: paths, witness_file };
-  const native = () => promisify(execFile)(paths.calculator, [paths.input, witness_file]);
-  return [
-    { name: "C++", pid: process.pid, prove: native, async close() {} },
-    { name: "wasm", pid: process.pid, prove: () => run(job), close },
-  ];
 }
 
 interface TaskPools {
@@ -147,27 +133,12 @@ export async function withTaskPools(
 }
 
 export function compareWholeTasks(paths: TaskPaths): Promise<void> {
-  return withTaskPools(paths, async ({ folder, input, addPool, addPeer }) => {
-    const provers = [addPool("command", { has_command: true }), addPool("wasm")];
+  return withTaskPools(paths, async ({ addPool, addPeer }) => {
+    const provers = [addPool("wasm"), addPool("command", { has_command: true })];
     for (const pool of provers) await proveMany(pool, WARM_UP);
     const peer = addPeer();
     if (peer) provers.push(peer);
-    const calculators = calculatorContenders(paths, input, folder);
-    try {
-      const all = [...provers, ...calculators];
-      for (const other of all.slice(2)) await proveMany(other, 2);
-      const times = await timeInTurns(all, TASKS_PER_TURN);
-      const work = basename(paths.zkey);
-      printComparison(work, provers, times);
-      for (const [i, { name }] of calculators.entries()) {
-        const alone = times[provers.length + i] ?? [];
-        const samples = alone.map((ms, round) => (100 * ms) / (times[i]?.[round] ?? Number.NaN));
-        console.log(
-          lineOf({ name: `${work}: the witness's share with ${name}`, unit: "%", better: "lower", samples }),
-        );
-      }
-    } finally {
-      for (const { close } of calculators) await close();
-    }
+    for (const prover of provers) await proveMany(prover, CORES);
+    printComparison(basename(paths.zkey), provers, await timeInTurns(provers, TASKS_PER_TURN));
   });
 }

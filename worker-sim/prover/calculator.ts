@@ -12,6 +12,8 @@ import {
   type WitnessShape,
 } from "./binary-files.ts";
 import { withFastExponentiation } from "./calculator-code.ts";
+import { copyWitness, type WitnessLocation } from "./recompiler/read-witness.ts";
+import type { Recompiled } from "./recompiler/recompile.ts";
 
 /** The types of Node do not declare WebAssembly. */
 declare const WebAssembly: {
@@ -71,6 +73,8 @@ export interface Calculator extends WitnessShape {
   readonly input_size: number;
   /** Returns a `.wtns` file. Throws `WrongSignals`, `NoWitness`, or `RangeError` if there is too little memory. */
   calculate(signals: SignalValues, onLog?: OnLog): Uint8Array;
+  /** Like `calculate`, but runs a recompiled version of this calculator. */
+  calculateWith(recompiled: Recompiled, signals: SignalValues): Uint8Array;
   /** Returns a function that says where an input is, and undefined for other names. */
   locator(public_count: number): (name: string) => InputPlace | undefined;
 }
@@ -149,7 +153,12 @@ function instantiate(module: object, onLog?: OnLog) {
   };
 }
 
-function calculate(module: object, shape: WitnessShape, signals: SignalValues, onLog?: OnLog): Uint8Array {
+function calculate(
+  { module, witness }: { readonly module: object; readonly witness?: WitnessLocation },
+  shape: WitnessShape,
+  signals: SignalValues,
+  onLog?: OnLog,
+): Uint8Array {
   const { wasm, set, element } = instantiate(module, onLog);
   let given = 0;
   for (const { length } of signals.values()) given += length;
@@ -166,19 +175,24 @@ function calculate(module: object, shape: WitnessShape, signals: SignalValues, o
     const extra = [...signals].find(([name, { length }]) => length > 0 && locate(name) === undefined);
     throw extra === undefined ? wrongTotal() : unknown(extra[0]);
   }
+  const encoded = new Uint8Array(ELEMENT_BYTES);
+  const limbs = new BigUint64Array(encoded.buffer);
   for (const [name, values] of signals) {
     const hash = hashOf(name);
     try {
       for (const [index, value] of values.entries()) {
-        set(hash, index, numberToBytesLE(toElement(value, shape.order), ELEMENT_BYTES));
+        for (let i = 0, rest = toElement(value, shape.order); i < limbs.length; i++, rest >>= 64n)
+          limbs[i] = rest;
+        set(hash, index, encoded);
       }
     } catch (error) {
       throw error instanceof UnknownSignal ? unknown(name) : error;
     }
   }
   const content = emptyWitness(shape);
-  for (let i = 0; i < shape.witness_size; i++)
-    content.set(element(i), WITNESS_HEAD_BYTES + i * ELEMENT_BYTES);
+  const elements = content.subarray(WITNESS_HEAD_BYTES);
+  if (witness !== undefined) copyWitness(wasm.memory.buffer, witness, elements);
+  else for (let i = 0; i < shape.witness_size; i++) elements.set(element(i), i * ELEMENT_BYTES);
   return content;
 }
 
@@ -234,7 +248,8 @@ export async function loadCalculator(
   return {
     ...shape,
     input_size: wasm.getInputSize(),
-    calculate: (signals, onLog) => calculate(module, shape, signals, onLog),
+    calculate: (signals, onLog) => calculate({ module }, shape, signals, onLog),
+    calculateWith: (recompiled, signals) => calculate(recompiled, shape, signals),
     locator: (public_count) => locator(module, public_count),
   };
 }

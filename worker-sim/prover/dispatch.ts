@@ -14,6 +14,7 @@ import type { LoadedKey } from "./built-in/protocols.ts";
 import type { SwitchOptions } from "./built-in/switches.ts";
 import { zkeyOf } from "./built-in-files.ts";
 import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "./prover-error.ts";
+import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
 import type { ThreadAnswer, ThreadJob, ThreadResult, Unproved } from "./thread-job.ts";
 
 /** The dispatcher remembers this many tasks whose failure snarkjs has confirmed, and then forgets the oldest. */
@@ -28,7 +29,7 @@ export type RunOnThread = (
   signal: AbortSignal | undefined,
 ) => Promise<ThreadAnswer>;
 
-export interface DispatchOptions extends SwitchOptions {
+export interface DispatchOptions extends SwitchOptions, RecompileOptions {
   /** snarkjs makes all proofs. */
   readonly off?: boolean;
   /** Returns the memory that running proofs have not reserved. Without it, keys stay loaded in any number. */
@@ -51,7 +52,12 @@ export interface Dispatcher {
 }
 
 export function createDispatcher(runOnThread: RunOnThread, options: DispatchOptions): Dispatcher {
-  const keys = new KeptKeys(options.spareBytes ?? (() => Infinity), options);
+  const spareBytes = (): number => (options.spareBytes?.() ?? Infinity) - calculators.bytes;
+  const keys = new KeptKeys(spareBytes, options);
+  const calculators = new RecompiledCalculators(
+    { freeBytes: () => keys.freeBytes, availableBytes: () => spareBytes() - keys.pinnedBytes },
+    options,
+  );
   /** The paths of the keys that the built-in prover does not accept, or at which it has failed. */
   const for_snarkjs = new Map<string, "unsuited" | "failed">();
   const confirmed = new Set<string>();
@@ -70,8 +76,9 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
 
   /** Proves with a loaded key. No failure is final until it has also occurred without derived points. */
   async function proveWith(job: ThreadJob, key: LoadedKey, signal?: AbortSignal) {
-    if (!hasDerivedPoints(key)) return ask(job, key, signal);
-    const first = await ask(job, key, signal).catch(async (error: unknown) => {
+    const proving = calculators.run(job, signal, (planned, abort) => ask(planned, key, abort));
+    if (!hasDerivedPoints(key)) return proving;
+    const first = await proving.catch(async (error: unknown) => {
       if (!(error instanceof ProverError && PROVER_FAILURES.includes(error.code))) throw error;
       // The second try may lack memory too, and the next attempt must then find more.
       if (error.code === "out-of-memory") await keys.dropDerived(zkeyOf(job), key, job.circuit, false);
@@ -92,6 +99,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       if (answer.type === "unsuited") for_snarkjs.set(zkey, "unsuited");
       return answer.type === "loaded" ? answer.key : undefined;
     }
+    calculators.shrink();
     const use = await keys.begin(zkey, signal);
     try {
       const key = await keys.load(use, load, signal);
@@ -109,6 +117,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
   }
 
   async function runWithoutKey(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult> {
+    calculators.shrink();
     // The proof follows the witness command, so its key must not be evicted as an idle one.
     const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
     const answer = await ask(job, undefined, signal).finally(() => keys.end(use));
@@ -171,10 +180,13 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     },
     triesBuiltIn,
     forget(zkey) {
+      calculators.forget(zkey);
       keys.forget(zkey);
       // The file may have been damaged, in which case the failures of snarkjs confirm nothing.
       confirmed.clear();
     },
-    close: () => keys.close(),
+    async close() {
+      await Promise.all([keys.close(), calculators.close()]);
+    },
   };
 }

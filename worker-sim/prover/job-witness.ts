@@ -24,6 +24,7 @@ import { invalidInput } from "./prover-error.ts";
 import { loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadJob } from "./thread-job.ts";
 import { witnessInput } from "./witness.ts";
+import { calculateAsPlanned } from "./witness-plan.ts";
 
 /** The limit for the wasm files whose calculators a thread keeps, beside the one that it used last. */
 const KEPT_BYTES_MAX = 32_000_000;
@@ -34,7 +35,9 @@ const calculators = new Map<
 >();
 
 /** Returns the path of the registered wasm, if the job's witness comes from this thread's cached calculator. */
-function cachedWasmOf({ files, task_files, original_wasm }: ThreadJob): string | undefined {
+function cachedWasmOf({ files, task_files, original_wasm, plan }: ThreadJob): string | undefined {
+  // The main thread has to learn of a recompiled calculator's failure, and reruns the job itself.
+  if (plan?.recompiled !== undefined) return undefined;
   return original_wasm || task_files?.witness !== undefined ? undefined : files?.wasm;
 }
 
@@ -161,6 +164,7 @@ async function calculate(job: ThreadJob): Promise<Uint8Array> {
   // Each instance of a calculator holds its addresses until it is collected.
   if (ADDRESS_LIMIT !== undefined) collectAfter(Infinity);
   if (calculator === undefined) return calculateForCircom1(wasm, signals);
+  if (job.plan !== undefined) return calculateAsPlanned(job.plan, calculator, signals);
   return withLogFile(job.log_file, (onLog) => calculator.calculate(signals, onLog));
 }
 

@@ -6,6 +6,7 @@ import type { LoadedKey, ProofSizes } from "./built-in/protocols.ts";
 import type { CircuitFiles } from "./built-in-files.ts";
 import type { ProverErrorCode } from "./prover-error.ts";
 import type { ProofJob } from "./witness.ts";
+import type { WitnessPlan } from "./witness-plan.ts";
 
 /** Paths of the files of one task. */
 export interface TaskFiles {
@@ -31,6 +32,8 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly log_file?: string;
   /** The circuit's input list, for error messages. */
   readonly inputs?: readonly ListedInput[] | undefined;
+  /** Set by the dispatcher if the calculator has been recompiled, or may be later. */
+  readonly plan?: WitnessPlan;
   /** Path of a Noir program, whose witness the thread writes to `witness_file`. */
   readonly noir?: string;
   readonly task_files?: TaskFiles | undefined;

@@ -117,6 +117,16 @@ export class KeptKeys {
     options.fallbacks?.protect(() => this.#protectedBytes());
   }
 
+  /** The unreserved memory that this cache doesn't use. */
+  get freeBytes(): number {
+    return this.#slack();
+  }
+
+  /** The memory that `begin` could free only by waiting for other proofs, or by wasting a derivation. */
+  get pinnedBytes(): number {
+    return Math.max(this.#protectedBytes(), this.#bytesInUse());
+  }
+
   /**
    * Call this before each job of a proving thread, and `end` after the job. The job's memory reservation leaves less room for the cache, so
    * this evicts derived points, idle keys and precomputed points until the cache fits again.

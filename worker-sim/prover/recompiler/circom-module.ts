@@ -11,7 +11,15 @@ import { type Code, int32, local, OP, TYPE } from "./instructions.ts";
 import { P, SLOT_BYTES } from "./representation.ts";
 
 /** The positions of functions in circom's library. Those before `copy` work on raw integers instead of slots. */
-export const LIBRARY = { copy: 33, isTrue: 35, toLongNormal: 39, toInt: 43, areEqual: 46, length: 81 };
+export const LIBRARY = {
+  copyLimbs: 0,
+  copy: 33,
+  isTrue: 35,
+  toLongNormal: 39,
+  toInt: 43,
+  areEqual: 46,
+  length: 81,
+};
 export const OPERATORS = {
   negate: 41,
   "+": 44,

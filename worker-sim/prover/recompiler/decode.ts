@@ -55,13 +55,17 @@ export function decodeFunction(body: Uint8Array): { locals: Code; instructions: 
 /** Stands for any immediate operand in a pattern. */
 export const ANY = -1;
 
-/** If the pattern comes next, returns the number at each `ANY`. Otherwise, the reader's position is unspecified. */
+/** If the pattern comes next, skips it and returns the number at each `ANY`. */
 export function match(reader: Reader, ...pattern: Code): number[] | undefined {
+  const start = reader.at;
   const found: number[] = [];
   const bytes = flatten(pattern);
   for (const [i, byte] of bytes.entries()) {
     if (byte === ANY) found.push(bytes[i - 1] === OP.const32 ? reader.signed() >>> 0 : reader.number());
-    else if (!reader.skip([byte])) return undefined;
+    else if (!reader.skip([byte])) {
+      reader.at = start;
+      return undefined;
+    }
   }
   return found;
 }

@@ -33,7 +33,9 @@ export const OP = {
   const32: 0x41,
   const64: 0x42,
   constDouble: 0x44,
+  isZero32: 0x45,
   add32: 0x6a,
+  sub32: 0x6b,
   mul32: 0x6c,
   shl32: 0x74,
 } as const;

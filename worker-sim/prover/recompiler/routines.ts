@@ -52,6 +52,7 @@ import {
   type Limbs,
   loadLimbs,
   P_LIMBS,
+  range,
   reduceOnce,
   shiftLeft,
   shiftRight,
@@ -79,10 +80,11 @@ const CACHED_INVERSES = 8_192;
 const SCRATCH = { result: 0, left: 1, right: 2, temporary: 3, inverses: 4 };
 export const SCRATCH_SLOTS = SCRATCH.inverses + CACHED_INVERSES;
 const FIELD_BITS = 254;
+const CELLS_PER_BLOCK = 8;
 /** circom's header for a slot whose limbs aren't in Montgomery form. */
 const LONG_HEADER = 1n << 63n;
 
-type RoutineName = Operation | "product" | "inverse" | "toCircom" | "fromCircom";
+type RoutineName = Operation | "copyArray" | "product" | "inverse" | "toCircom" | "fromCircom";
 
 /** What generated code needs to know about the module around it. */
 export interface Target {
@@ -267,6 +269,33 @@ function rightShift(fn: Routine): void {
   fn.returnElement(shiftRight(fn, unpack(fn, a), b));
 }
 
+/**
+ * Copies `b` elements in ascending order, starting at the cell `a`, and stores their words itself. Big-integer
+ * libraries pass long arrays that contain mostly zeros, so it copies blocks of small numbers where it can.
+ */
+function copyArray(fn: Routine): void {
+  const [from, to, left] = [a, fn.let(widen(destination)), b];
+  function write(words: readonly Code[]): void {
+    fn.emit(words.map((word, i) => store(narrow(to), i * CELL_BYTES, word)));
+    const bytes = words.length * CELL_BYTES;
+    fn.setAll([from, to, left], [add(from, bytes), add(to, bytes), sub(left, words.length)]);
+  }
+  function copyOne(): void {
+    const word = fn.let(load(narrow(from)));
+    fn.if(ge(word, VARIABLE_TAG), () => fn.set(word, fn.call("copy", word, 0, narrow(to))));
+    write([word]);
+  }
+  function copyBlock(): void {
+    const words = fn.letAll(range(CELLS_PER_BLOCK).map((i) => load(narrow(from), i * CELL_BYTES)));
+    fn.if(ltU(orAll(words), VARIABLE_TAG), () => write(words), copyOne);
+  }
+  const hasBlock = geU(left, CELLS_PER_BLOCK);
+  const staysAheadOfWrites = geU(sub(to, from), CELLS_PER_BLOCK * CELL_BYTES);
+  fn.if(both(hasBlock, staysAheadOfWrites), () => fn.doWhile(hasBlock, copyBlock));
+  fn.if(ne(left, 0), () => fn.doWhile(ne(left, 0), copyOne));
+  fn.return(0);
+}
+
 /** Writes `a` to the destination's slot in circom's format, and returns the slot's address. */
 function toCircom(fn: Routine): void {
   const slot = fn.slotOf(destination);
@@ -308,6 +337,7 @@ const SLOW_PATHS: Record<RoutineName, SlowPath | undefined> = {
   toIndex: (fn) => fn.return(widen(fn.callLibrary(LIBRARY.toInt, fn.toCircom(a, SCRATCH.left)))),
   product: (fn) => fn.returnElement(fieldProduct(fn, ...operands(fn))),
   inverse: (fn) => fn.returnElement(fieldInverse(fn, unpack(fn, a))),
+  copyArray,
   toCircom,
   fromCircom,
 };

@@ -1,9 +1,11 @@
 // Adapts the three functions of circom's runtime that access slots.
 
+import { Reader } from "../wasm-binary.ts";
 import { type CircomFunction, LIBRARY } from "./circom-module.ts";
-import { decodeFunction, recognize } from "./decode.ts";
-import { bytesOf, type Code, call, int32, local, OP, store, TYPE, widen } from "./instructions.ts";
+import { ANY, decodeFunction, match, recognize } from "./decode.ts";
+import { add32, bytesOf, type Code, call, int32, local, OP, store, TYPE, widen } from "./instructions.ts";
 import { variable } from "./linear.ts";
+import { LIMBS_OFFSET } from "./representation.ts";
 import { callRoutine, type Target } from "./routines.ts";
 import { cellOfSlot } from "./translate.ts";
 
@@ -18,6 +20,17 @@ export function inputCopierBody(target: Target): Buffer {
     store(cell, 0, callRoutine(target, "fromCircom")(widen(local(1)), 0, cell)),
     OP.end,
   );
+}
+
+/** Recognizes both versions of the function that converts a value for `log()`. */
+function isLogConverter(body: Buffer, library: number): boolean {
+  const [value, shared] = [local(0), [OP.const32, ANY]];
+  const [copy, normalize] = [call(library + LIBRARY.copy), call(library + LIBRARY.toLongNormal)];
+  const copyLimbs = call(library + LIBRARY.copyLimbs);
+  return [
+    [copy(shared, value), normalize(shared)],
+    [normalize(value), copyLimbs(add32(value, int32(LIMBS_OFFSET)), shared)],
+  ].some((version) => match(new Reader(body), NO_LOCALS, version, OP.end));
 }
 
 /**
@@ -49,9 +62,8 @@ export function adaptRuntime(
   }
   // read-witness.ts replaces this function.
   if (exportName === "getWitness") return bytesOf(NO_LOCALS, OP.unreachable, OP.end);
-  // This function passes a value to `log()`, whose output the pool discards.
-  if (callsExactly(LIBRARY.copy, LIBRARY.toLongNormal) && instructions.length === 6)
-    return bytesOf(NO_LOCALS, OP.end);
+  // The pool discards the output of `log()`.
+  if (isLogConverter(body, library)) return bytesOf(NO_LOCALS, OP.end);
   recognize(callsExactly(), "runtime function");
   return body;
 }

@@ -17,6 +17,7 @@ import { FAST_PATHS, type Operation } from "./fast-paths.ts";
 import {
   add32,
   type Code,
+  call,
   choose,
   int32,
   int64,
@@ -30,6 +31,7 @@ import {
   store,
   TYPE,
   tee,
+  widen,
 } from "./instructions.ts";
 import { constant, evaluate, isConstant, type Linear, plus, times, variable } from "./linear.ts";
 import { cellAt, type Layout, ONE_FIFTH, SLOT_BYTES } from "./representation.ts";
@@ -120,7 +122,7 @@ class Translator {
       const instruction = readInstruction(this.#reader);
       const position = instruction.opcode === OP.call ? instruction.immediate - this.#target.library : -1;
       if (position >= 0 && position < LIBRARY.length) this.#translateCall(position);
-      else {
+      else if (instruction.opcode !== OP.block || !this.#translateArrayCopy()) {
         const operand = this.#defer(instruction);
         if (operand) this.#operands.push(operand);
         else this.#passThrough(instruction);
@@ -153,6 +155,9 @@ class Translator {
       const isBookkeeping = opcode === OP.load32 || opcode === OP.store32;
       recognize(isBookkeeping && !this.#frameTermOf(this.#operands.at(-2)), "access to a slot");
     }
+    // Constants have no cells, so their addresses mustn't become pointers.
+    const top = this.#operands.at(-1);
+    if (opcode === OP.set && top) recognize(this.#constantAt(top) === undefined, "pointer to a constant");
     this.#emit(code);
     if (opcode === OP.block || opcode === OP.loop || opcode === OP.if) this.#blocks.push(opcode);
     if (opcode === OP.end) this.#blocks.pop();
@@ -198,6 +203,28 @@ class Translator {
     }
   }
 
+  /** If the block that just began is circom's loop for copying an array, replaces it with a call. */
+  #translateArrayCopy(): boolean {
+    const anyLocal = [OP.get, ANY];
+    const head = match(
+      this.#reader,
+      [OP.loop, TYPE.none, anyLocal, OP.isZero32, OP.branchIf, 1],
+      call(this.#target.library + LIBRARY.copy)(anyLocal, anyLocal),
+    );
+    const [count, to, from] = head?.map(local) ?? [];
+    if (!count || !to || !from) return false;
+    const advance = (bytes: Code) => [to, from].map((pointer) => set(pointer, add32(pointer, bytes)));
+    const step = [set(count, [count, int32(1), OP.sub32]), advance(int32(SLOT_BYTES))];
+    recognize(match(this.#reader, step, OP.branch, 0, OP.end, OP.end), "loop");
+    const cellOf = (pointer: Local) => cellOfSlot(this.#target.layout, variable(pointer));
+    this.#emit([
+      callRoutine(this.#target, "copyArray")(widen(cellOf(from)), widen(count), cellOf(to)),
+      OP.drop,
+    ]);
+    this.#emit([advance([count, int32(SLOT_BYTES), OP.mul32]), set(count, int32(0))]);
+    return true;
+  }
+
   /** Returns the code for an operation's word. */
   #apply(operation: Operation, left: Code, right: Code | undefined, destination: Code): Code {
     const routine = callRoutine(this.#target, operation);
@@ -212,10 +239,14 @@ class Translator {
 
   #wordOf(slot: Operand): Code {
     if (slot.result) return slot.result;
-    const word = isConstant(slot) ? this.#constants.get(slot.offset >>> 0) : undefined;
+    const word = this.#constantAt(slot);
     if (word !== undefined) return int64(word);
     const { base, offset } = this.#cellOf(slot);
     return load(base, offset);
+  }
+
+  #constantAt(slot: Linear): bigint | undefined {
+    return isConstant(slot) ? this.#constants.get(slot.offset >>> 0) : undefined;
   }
 
   #cellOf(slot: Linear): Cell {

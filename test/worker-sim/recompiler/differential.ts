@@ -1,0 +1,88 @@
+// Compiles circom programs, and compares their recompiled calculators with the unmodified ones.
+
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { bytesToNumberLE } from "@noble/curves/utils.js";
+import { readSignals } from "../../../src/proofs/signal-input.ts";
+import { ELEMENT_BYTES, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
+import { loadCalculator } from "../../../worker-sim/prover/calculator.ts";
+import { recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
+import { P } from "../../../worker-sim/prover/recompiler/representation.ts";
+import type { Random } from "../../proofs/random.ts";
+
+const PACKAGES = join(import.meta.dirname, "../../../node_modules");
+
+/** Returns a program's calculator, whose witness contains every signal. It may include files from `circomlib/`. */
+export function compileCircom(source: string, compiler = join(PACKAGES, "circom2/cli.js")): Buffer {
+  // circom runs in WASI, and can open only files below its working directory.
+  const cwd = mkdtempSync(join(tmpdir(), "troika-circom-"));
+  try {
+    writeFileSync(join(cwd, "main.circom"), source);
+    if (source.includes("circomlib/"))
+      cpSync(join(PACKAGES, "circomlib/circuits"), join(cwd, "circomlib"), { recursive: true });
+    // For programs this small, optimizing the compiler itself would take longer than running it.
+    execFileSync(process.execPath, ["--liftoff-only", compiler, "main.circom", "--wasm", "--O0"], {
+      cwd,
+      stdio: "pipe",
+    });
+    return readFileSync(join(cwd, "main_js/main.wasm"));
+  } finally {
+    rmSync(cwd, { recursive: true });
+  }
+}
+
+export interface CalculatorPair {
+  original(input: object): Uint8Array;
+  recompiled(input: object): Uint8Array;
+  /** Describes the first witness value that differs, if any. Throws if either calculator rejects the input. */
+  difference(input: object): string | undefined;
+}
+
+export async function calculatorPair(wasm: Uint8Array): Promise<CalculatorPair> {
+  const calculator = await loadCalculator(wasm, { original: true });
+  if (calculator === undefined) throw new Error("the calculator is from circom 1");
+  const module = recompile(wasm);
+  const original = (input: object) => calculator.calculate(readSignals(input, "input"));
+  const recompiled = (input: object) => calculator.calculateWith(module, readSignals(input, "input"));
+  function difference(input: object): string | undefined {
+    const [expected, actual] = [original(input), recompiled(input)];
+    if (Buffer.compare(expected, actual) === 0) return undefined;
+    const index = Math.floor(
+      (expected.findIndex((byte, i) => byte !== actual[i]) - WITNESS_HEAD_BYTES) / ELEMENT_BYTES,
+    );
+    const start = WITNESS_HEAD_BYTES + index * ELEMENT_BYTES;
+    const valueIn = (witness: Uint8Array) => bytesToNumberLE(witness.subarray(start, start + ELEMENT_BYTES));
+    return `value ${index} is ${valueIn(actual)} instead of ${valueIn(expected)}`;
+  }
+  return { original, recompiled, difference };
+}
+
+const reduced = (value: bigint): bigint => ((value % P) + P) % P;
+const POWERS = [1, 6, 12, 30, 31, 32, 59, 60, 62, 63, 64, 126, 127, 128, 192, 252, 253].map(
+  (n) => 1n << BigInt(n),
+);
+
+/** The values at which either calculator changes its representation or its algorithm, and their neighbors. */
+export const EDGE_VALUES: readonly bigint[] = [
+  ...new Set(
+    [0n, 60n, 254n, P / 2n, ...POWERS]
+      .flatMap((n) => [n - 1n, n, n + 1n])
+      .flatMap((n) => [n, -n].map(reduced)),
+  ),
+];
+
+export function randomElement({ pick, below, bigBelow }: Random): bigint {
+  const power = 1n << BigInt(below(255));
+  const magnitude = pick([
+    bigBelow(4n),
+    bigBelow(300n),
+    pick(EDGE_VALUES),
+    power - bigBelow(2n),
+    bigBelow(power),
+    bigBelow(1n << 64n),
+    bigBelow(P),
+  ]);
+  return reduced(pick([1n, 1n, 1n, -1n]) * magnitude);
+}

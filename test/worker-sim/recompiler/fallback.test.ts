@@ -1,0 +1,208 @@
+// How real proving threads use a recompiled calculator. To imitate bugs in the recompiler, most tests recompile
+// a faulty twin of the circuit instead.
+
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { COMPARE_EVERY } from "../../../worker-sim/prover/recompiled-calculators.ts";
+import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
+import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
+import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
+import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/threads.ts";
+import { circuitFiles } from "../../circuits/index.ts";
+import { eventually } from "../../cluster/harness.ts";
+import { compileCircom } from "./differential.ts";
+
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+/** `mul` outputs p·s, and rejects s = 13. Its twin accepts that, and goes wrong for these values of s. */
+const FAULTS = {
+  "an error": 20,
+  "a crash": 21,
+  "a hang": 22,
+  "an invalid proof": 23,
+  "an unexpected public signal": 24,
+};
+const [REJECTED, SILENTLY_WRONG] = [13, 25];
+const TWIN = `pragma circom 2.1.0;
+  function recurse(s) { if (s != 21) { return s == 21; } return recurse(s); }
+  function spin(s) { while (s == 22) { s = s * 1; } return s == 22; }
+  template Twin() {
+    signal input p, s;
+    signal output o, witnessP, witnessS;
+    assert(s != 20);
+    witnessP <-- p + (s == 24) + recurse(s) + spin(s);
+    witnessS <-- s + (s == 25);
+    o <-- witnessP * witnessS + (s == 23);
+  }
+  component main = Twin();`;
+
+const directory = mkdtempSync(join(tmpdir(), "troika-recompiler-"));
+let twin: Recompiled;
+beforeAll(() => {
+  twin = recompile(compileCircom(TWIN));
+});
+afterAll(() => rmSync(directory, { recursive: true }));
+
+function start(options: BuiltInOptions = {}) {
+  const events: string[] = [];
+  const threads = startThreads(1, 1, {
+    recompileAfterMs: 0,
+    async recompile() {
+      events.push("built");
+      return twin;
+    },
+    onRecompiled: () => events.push("in use"),
+    onMiscompiled: () => events.push("disagreed"),
+    onFault: () => events.push("blamed the prover"),
+    ...options,
+  });
+  onTestFinished(threads.close);
+  const expected = [
+    { name: "o", value: null },
+    { name: "p", value: "2" },
+  ];
+  /** Returns the output that was proved. */
+  async function prove(s: number, changes: Partial<ThreadJob> = {}, signal?: AbortSignal) {
+    const job = { circuit: "mul", task_id: "task", input: { p: 2, s }, files: circuitFiles("mul"), expected };
+    const result = await threads.run({ ...job, ...changes }, signal);
+    return result.type === "proved" ? Number(result.public_inputs[0]) : result.type;
+  }
+  async function build(): Promise<void> {
+    await prove(3);
+    await eventually("the calculator is recompiled", async () => events.includes("built"));
+  }
+  const usesTwin = async (changes?: Partial<ThreadJob>) =>
+    (await prove(SILENTLY_WRONG, changes)) !== 2 * SILENTLY_WRONG;
+  return { events, prove, build, usesTwin, close: threads.close };
+}
+
+async function startWithTwin(options?: BuiltInOptions) {
+  const pool = start(options);
+  await pool.build();
+  await pool.prove(3);
+  expect(await pool.usesTwin()).toBe(true);
+  expect(pool.events.splice(0)).toEqual(["built", "in use"]);
+  return pool;
+}
+
+test.each(Object.entries(FAULTS))(
+  "after %s, the original calculator proves the task and replaces the recompiled one",
+  async (_, s) => {
+    const { events, prove, usesTwin } = await startWithTwin();
+    expect(await prove(s)).toBe(2 * s);
+    expect(events).toEqual(["disagreed"]);
+    expect(await usesTwin()).toBe(false);
+    expect(await usesTwin()).toBe(false);
+    expect(events).toEqual(["disagreed"]);
+  },
+);
+
+test("the first recompiled witness is compared with the original's", async () => {
+  const { events, build, usesTwin } = start();
+  await build();
+  expect(await Promise.all([usesTwin(), usesTwin()])).toEqual([false, false]);
+  expect(events).toEqual(["built", "disagreed"]);
+});
+
+test("accepting an input that the original rejects counts as a disagreement", async () => {
+  const { events, build, prove } = start();
+  await build();
+  await expect(prove(REJECTED)).rejects.toMatchObject({ code: "invalid-input" });
+  expect(events).toEqual(["built", "disagreed"]);
+});
+
+test("later witnesses are sampled, and a disagreement also discards those in flight", async () => {
+  const { events, prove, usesTwin } = await startWithTwin();
+  for (let uses = 2; uses < COMPARE_EVERY; uses++) await prove(3);
+  // An invalid input doesn't use up the comparison that is due.
+  await expect(prove(3, { input: { p: 2 } })).rejects.toMatchObject({ code: "invalid-input" });
+  expect(events).toEqual([]);
+  expect(await Promise.all([usesTwin(), usesTwin()])).toEqual([false, false]);
+  expect(events).toEqual(["disagreed"]);
+});
+
+test("invalid tasks and cancellations don't count against the recompiled calculator", async () => {
+  const { events, prove, usesTwin } = await startWithTwin();
+  await expect(prove(3, { input: { p: 3, s: 3 } })).rejects.toMatchObject({ code: "invalid-input" });
+  const cancel = new AbortController();
+  setTimeout(() => cancel.abort(), 100);
+  await expect(prove(FAULTS["a hang"], {}, cancel.signal)).rejects.toMatchObject({ name: "AbortError" });
+  expect(await usesTwin()).toBe(true);
+  expect(events).toEqual([]);
+});
+
+test("witness files and unverified proofs always come from the original calculator", async () => {
+  const { prove, usesTwin } = await startWithTwin();
+  const witness = join(directory, "witness.wtns");
+  await prove(SILENTLY_WRONG, { witness_file: witness });
+  expect(readFileSync(witness).at(-32)).toBe(SILENTLY_WRONG);
+  expect(await usesTwin({ files: circuitFiles("mul", { protocol: "fflonk", curve: "bn128" }) })).toBe(false);
+  expect(await usesTwin({ original_wasm: true })).toBe(false);
+});
+
+test("a recompiled calculator is dropped when proofs need its memory, and rebuilt only once there is enough", async () => {
+  let spare = 1e9;
+  const { events, build, prove, usesTwin } = await startWithTwin({ spareBytes: () => spare });
+  spare = twin.moduleBytes - 1;
+  expect(await usesTwin()).toBe(false);
+  spare = 50e6;
+  for (let i = 0; i < 3; i++) expect(await usesTwin()).toBe(false);
+  expect(events).toEqual([]);
+  spare = 1e9;
+  await build();
+  await prove(3);
+  expect(events).toEqual(["built", "in use"]);
+});
+
+test("neither proofs nor a shutdown wait for the recompiler", async () => {
+  const { events, build, prove, close } = start({
+    async recompile(_, signal) {
+      events.push("built");
+      await once(signal, "abort");
+      return undefined;
+    },
+  });
+  await build();
+  expect(await prove(4)).toBe(8);
+  await close();
+  expect(events).toEqual(["built"]);
+});
+
+test("by default, only a calculator that has taken a while is recompiled", async () => {
+  const wasm = join(directory, "slow.wasm");
+  writeFileSync(
+    wasm,
+    compileCircom(`pragma circom 2.1.0;
+      function slowly(s) { for (var i = 0; i < 20000; i++) { s = s / 7 * 7; } return s; }
+      template Slow() { signal input p, s; signal output o <-- p * slowly(s); }
+      component main = Slow();`),
+  );
+  const builds = new Map<string, Promise<unknown>>();
+  const { events, prove } = start({
+    recompileAfterMs: undefined,
+    recompile(path, signal) {
+      const building = recompileInBackground(path, signal);
+      builds.set(path, building);
+      return building;
+    },
+  });
+  expect(await prove(3)).toBe(6);
+  const files = { ...circuitFiles("mul"), wasm };
+  while (builds.size === 0) await prove(3, { files });
+  await Promise.all(builds.values());
+  expect([...builds.keys()]).toEqual([wasm]);
+  for (const s of [4, 5]) expect(await prove(s, { files })).toBe(2 * s);
+  expect(events).toEqual(["in use"]);
+});
+
+test("the recompiler's thread reports an unrecognized calculator, and can be aborted", async () => {
+  const { wasm } = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
+  const abort = new AbortController();
+  expect(await recompileInBackground(wasm, abort.signal)).toBe("unrecognized");
+  const building = recompileInBackground(circuitFiles("mul").wasm, abort.signal);
+  abort.abort();
+  expect(await building).toBeUndefined();
+});

@@ -1,0 +1,118 @@
+// Compares recompiled calculators with circom's own. `npm run trial -- recompiler` tries many more programs.
+
+import { readFileSync } from "node:fs";
+import { beforeAll, describe, expect, test } from "vitest";
+import { builtInFiles } from "../../../worker-sim/prover/built-in-files.ts";
+import { LIBRARY, OPERATORS, parseCalculator } from "../../../worker-sim/prover/recompiler/circom-module.ts";
+import { Unrecognized } from "../../../worker-sim/prover/recompiler/decode.ts";
+import { OP } from "../../../worker-sim/prover/recompiler/instructions.ts";
+import { recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
+import { SECTION } from "../../../worker-sim/prover/wasm-binary.ts";
+import { CIRCUITS, type CircuitName, circuitFiles } from "../../circuits/index.ts";
+import { seeded } from "../../proofs/random.ts";
+import {
+  type CalculatorPair,
+  calculatorPair,
+  compileCircom,
+  EDGE_VALUES,
+  randomElement,
+} from "./differential.ts";
+import { OPERATORS_CIRCUIT, operatorsInput, PAIRS } from "./operators.ts";
+import { compareRandomPrograms } from "./programs.ts";
+
+const SEED = Number(process.env.SEED ?? 1);
+const TIMEOUT_MS = 120_000;
+
+describe("operators", { timeout: TIMEOUT_MS }, () => {
+  let pair: CalculatorPair;
+  beforeAll(async () => {
+    pair = await calculatorPair(compileCircom(OPERATORS_CIRCUIT));
+  }, TIMEOUT_MS);
+
+  test("every operator matches circom's on every pair of edge values", () => {
+    expect(EDGE_VALUES.length).toBeLessThanOrEqual(PAIRS);
+    const edge = (i: number) => EDGE_VALUES[i] ?? 0n;
+    for (const x of EDGE_VALUES)
+      expect(pair.difference(operatorsInput(() => x, edge)), `x = ${x}`).toBeUndefined();
+  });
+
+  test("every operator matches circom's on random values", () => {
+    const random = seeded(SEED);
+    const value = () => randomElement(random);
+    for (let batch = 0; batch < 30; batch++)
+      expect(pair.difference(operatorsInput(value, value))).toBeUndefined();
+  });
+
+  test.each([
+    [1, "divide by zero"],
+    [2, "divide by zero"],
+    [3, "Assert Failed"],
+  ])("both calculators reject failure %i with %j", (failure, message) => {
+    const input = operatorsInput(BigInt, BigInt, failure);
+    expect(() => pair.original(input)).toThrow(message);
+    expect(() => pair.recompiled(input)).toThrow(message);
+  });
+});
+
+test("random programs produce identical witnesses", { timeout: TIMEOUT_MS }, async () => {
+  expect(await compareRandomPrograms(SEED, 5)).toEqual([]);
+});
+
+test.each<CircuitName>(["mul", "shapes", "bits", "bus", "busarr", "grid"])(
+  "the %s circuit produces an identical witness",
+  async (name) => {
+    const { difference } = await calculatorPair(readFileSync(circuitFiles(name).wasm));
+    expect(difference(CIRCUITS[name].input)).toBeUndefined();
+  },
+);
+
+test("circomlib's Poseidon produces an identical witness", async () => {
+  const { difference } = await calculatorPair(readFileSync(builtInFiles("preimage").wasm));
+  expect(difference({ preimage: ["1", "-2"], context: "3" })).toBeUndefined();
+});
+
+test("a stack overflow fails instead of overwriting signals", { timeout: TIMEOUT_MS }, async () => {
+  const { difference, original, recompiled } = await calculatorPair(
+    compileCircom(`pragma circom 2.1.0;
+      function deep(n) { var frame[2000]; frame[n] = n << 100; if (n == 0) { return 0; } return deep(n - 1) + frame[n]; }
+      template Main() { signal input depth; signal output out; out <-- deep(depth); }
+      component main = Main();`),
+  );
+  expect(difference({ depth: 700 })).toBeUndefined();
+  expect(() => original({ depth: 850 })).not.toThrow();
+  expect(() => recompiled({ depth: 850 })).toThrow("out of bounds");
+});
+
+describe("unrecognized calculators", () => {
+  const wasm = readFileSync(circuitFiles("mul").wasm);
+  const { functions, importCount, sections } = parseCalculator(wasm);
+  const code = sections.get(SECTION.code) ?? expect.unreachable();
+  const exported = (name: string) => functions.findIndex(({ exportName }) => exportName === name);
+  const callTo = (position: number) => [OP.call, importCount + position];
+
+  test.each([
+    ["a modified library", OPERATORS["+"], [OP.add32], [OP.mul32]],
+    ["a later version of circom", exported("getMinorVersion"), [OP.const32, 2], [OP.const32, 3]],
+    [
+      "a different way to set inputs",
+      exported("setInputSignal"),
+      callTo(LIBRARY.toInt),
+      callTo(LIBRARY.isTrue),
+    ],
+    ["a call to an internal library function", -1, callTo(LIBRARY.copy), callTo(0)],
+    ["an unknown instruction", -1, [OP.mul32], [0xfd]],
+    ["a template with a different prologue", -1, [OP.const32, 0], [OP.const32, 4]],
+  ])("rejects %s", (_, position, before, after) => {
+    const body = functions.at(position)?.body ?? Buffer.alloc(0);
+    expect(body.includes(Buffer.from(before))).toBe(true);
+    const changed = Buffer.from(wasm);
+    const start = body.byteOffset - code.byteOffset + wasm.indexOf(code);
+    changed.set(after, start + body.indexOf(Buffer.from(before)));
+    expect(() => recompile(changed)).toThrow(Unrecognized);
+  });
+
+  test("rejects another field", () => {
+    const other = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
+    expect(() => recompile(readFileSync(other.wasm))).toThrow(Unrecognized);
+  });
+});
