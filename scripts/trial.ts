@@ -32,6 +32,11 @@ const TRIALS: Readonly<Record<string, Trial>> = {
     run: ["test/cluster/worst-cases.ts"],
   },
   crashes: { about: "kills the runtime in the middle of transactions", run: ["test/cluster/crashes.ts"] },
+  recompiler: {
+    about: `compares recompiled witness calculators with the originals on random circom programs: [--from 1] [--to 500].
+      "--compiler PATH/cli.js" uses another version of the circom2 package. Add --no-buses before circom 2.2`,
+    run: ["test/worker-sim/recompiler/trial.ts"],
+  },
   fuzz: { about: "sends invalid requests", run: ["test/cluster/fuzz.ts"] },
   failover: {
     about: "tries every combination of state, fault, victim and first request or command, in virtual time",

@@ -127,6 +127,13 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
           { circuit },
           "warn",
         ),
+      onRecompiled: (circuit) => log("switched to a faster, recompiled witness calculator", { circuit }),
+      onMiscompiled: (circuit) =>
+        log(
+          "the recompiled witness calculator disagreed with the circuit's wasm, so the pool will use only the wasm. Please report this as a bug",
+          { circuit },
+          "warn",
+        ),
       onFault(circuit) {
         metrics.proverFailed();
         log(

@@ -26,6 +26,7 @@ import { proofs } from "./proofs.ts";
 import { prover } from "./prover.ts";
 import { quiescence } from "./quiescence.ts";
 import { reads } from "./reads.ts";
+import { recompiler } from "./recompiler.ts";
 import { replica } from "./replica.ts";
 import { replication } from "./replication.ts";
 import { restoring } from "./restoring.ts";
@@ -64,6 +65,7 @@ export const mutations: readonly Mutation[] = [
   ...sp1,
   ...prover,
   ...witness,
+  ...recompiler,
   ...memory,
   ...client,
   ...dropIn,

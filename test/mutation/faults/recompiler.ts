@@ -5,40 +5,143 @@ const SUPERVISOR = "worker-sim/prover/recompiled-calculators.ts";
 const PLAN = "worker-sim/prover/witness-plan.ts";
 const FALLBACK = "test/worker-sim/recompiler/fallback.test.ts";
 const DIFFERENTIAL = "test/worker-sim/recompiler/recompile.test.ts";
-const FALLS_BACK = test(FALLBACK, "after %s, the original calculator proves the task and replaces the recompiled one");
+const FALLS_BACK = test(
+  FALLBACK,
+  "after %s, the original calculator proves the task and replaces the recompiled one",
+);
 const FIRST = test(FALLBACK, "the first recompiled witness is compared with the original's");
-const SAMPLED = test(FALLBACK, "later witnesses are sampled, and a disagreement also discards those in flight");
+const SAMPLED = test(
+  FALLBACK,
+  "later witnesses are sampled, and a disagreement also discards those in flight",
+);
+const COMPARES = test(
+  FALLBACK,
+  "a comparison uses the original's verdict and witness, and reports any difference",
+);
 const EDGES = test(DIFFERENTIAL, "every operator matches circom's on every pair of edge values");
 
 export const recompiler: readonly Mutation[] = [
-{
-id: "recompiled-failure-is-final", fault: "a bug in the recompiler fails a valid task", file: SUPERVISOR, before: "if (first?.type === \"proved\" && isTrusted) return first;", after: "if (first === undefined) throw new Error(\"failed\");\n    if (isTrusted) return first;", killer: FALLS_BACK },
-{
-id: "recompiled-invalid-proof-is-final", fault: "the built-in prover is blamed for a wrong recompiled witness", file: SUPERVISOR, before: "first?.type === \"proved\" && isTrusted", after: "first !== undefined && isTrusted", killer: FALLS_BACK },
-{
-id: "recompiled-hang-unnoticed", fault: "a recompiled calculator hangs until its task times out", file: SUPERVISOR, before: " hang.abort();", after: " ticks = 0;", killer: FALLS_BACK },
-{
-id: "recompiled-kept-after-failure", fault: "a recompiled calculator stays in use after the original has overruled it", file: SUPERVISOR, before: "second.type === \"proved\" && !wasSlowInput", after: "false", killer: FALLS_BACK },
-{
-id: "recompiled-trusted-at-once", fault: "a wrong witness is proved before any comparison", file: SUPERVISOR, before: "!entry.isChecked || entry.usesUntilComparison === 0", after: "entry.isChecked && entry.usesUntilComparison === 0", killer: FIRST },
-{
-id: "recompiled-never-sampled", fault: "only the first recompiled witness is compared", file: SUPERVISOR, before: " || entry.usesUntilComparison === 0", after: "", killer: SAMPLED },
-{
-id: "recompiled-sample-wasted", fault: "invalid inputs use up the comparisons", file: SUPERVISOR, before: "plan.compare && state !== STATE.agreed", after: "false", killer: SAMPLED },
-{
-id: "recompiled-witness-in-flight", fault: "a proof is delivered although its calculator is already known to be wrong", file: SUPERVISOR, before: "plan.compare || !this.#excluded.has(entry.wasm)", after: "true", killer: SAMPLED },
-{
-id: "recompiled-witness-preferred", fault: "a comparison proves the recompiled witness instead of the original's", file: PLAN, before: "return original;", after: "return witness;", killer: FIRST },
-{
-id: "recompiled-accepts-more", fault: "a recompiled calculator that skips an assertion stays in use", file: PLAN, before: "error instanceof NoWitness", after: "false", killer: test(FALLBACK, "accepting an input that the original rejects counts as a disagreement") },
-{
-id: "recompiled-witness-unverified", fault: "a recompiled witness is written to disk, or used for an unverified proof", file: "worker-sim/prover/dispatch.ts", before: "await ask(job, undefined, signal).finally", after: "await calculators.run(job, signal, (planned) => ask(planned, undefined, signal)).finally", killer: test(FALLBACK, "witness files and unverified proofs always come from the original calculator") },
-{
-id: "recompiler-ignores-memory", fault: "recompiling takes a pool beyond MEMORY_GB", file: SUPERVISOR, before: "if (bytes > this.#memory.freeBytes()) return;", after: "", killer: test(FALLBACK, "a recompiled calculator is dropped when proofs need its memory, and rebuilt only once there is enough") },
-{
-id: "recompiler-accepts-any-library", fault: "a calculator with different arithmetic is recompiled", file: "worker-sim/prover/recompiler/circom-module.ts", before: "LIBRARY_HASHES.includes(", after: "Boolean(", killer: test(DIFFERENTIAL, "rejects %s") },
-{
-id: "recompiled-tags-cancel", fault: "the difference of two large elements is the difference of their addresses", file: "worker-sim/prover/recompiler/fast-paths.ts", before: "both(inRange(sub(a, b)), isSmall(b))", after: "inRange(sub(a, b))", killer: EDGES },
-{
-id: "recompiled-quotient-too-large", fault: "a product just below a multiple of the prime is reduced incorrectly", file: "worker-sim/prover/recompiler/field.ts", before: "(1 - 2 ** -48)", after: "(1 + 2 ** -40)", killer: EDGES },
+  {
+    id: "recompiled-failure-is-final",
+    fault: "a bug in the recompiler fails a valid task",
+    file: SUPERVISOR,
+    before: 'if (first?.type === "proved" && isTrusted) return first;',
+    after: 'if (first === undefined) throw new Error("failed");\n    if (isTrusted) return first;',
+    killer: FALLS_BACK,
+  },
+  {
+    id: "recompiled-invalid-proof-is-final",
+    fault: "the built-in prover is blamed for a wrong recompiled witness",
+    file: SUPERVISOR,
+    before: 'first?.type === "proved" && isTrusted',
+    after: "first !== undefined && isTrusted",
+    killer: FALLS_BACK,
+  },
+  {
+    id: "recompiled-hang-unnoticed",
+    fault: "a recompiled calculator hangs until its task times out",
+    file: SUPERVISOR,
+    before: " hang.abort();",
+    after: " ticks = 0;",
+    killer: FALLS_BACK,
+  },
+  {
+    id: "recompiled-kept-after-failure",
+    fault: "a recompiled calculator stays in use after the original has overruled it",
+    file: SUPERVISOR,
+    before: 'second.type === "proved" && !wasSlowInput',
+    after: "false",
+    killer: FALLS_BACK,
+  },
+  {
+    id: "recompiled-trusted-at-once",
+    fault: "a wrong witness is proved before any comparison",
+    file: SUPERVISOR,
+    before: "!entry.isChecked || entry.usesUntilComparison === 0",
+    after: "entry.isChecked && entry.usesUntilComparison === 0",
+    killer: FIRST,
+  },
+  {
+    id: "recompiled-never-sampled",
+    fault: "only the first recompiled witness is compared",
+    file: SUPERVISOR,
+    before: " || entry.usesUntilComparison === 0",
+    after: "",
+    killer: SAMPLED,
+  },
+  {
+    id: "recompiled-sample-wasted",
+    fault: "invalid inputs use up the comparisons",
+    file: SUPERVISOR,
+    before: "plan.compare && state !== STATE.agreed",
+    after: "false",
+    killer: SAMPLED,
+  },
+  {
+    id: "recompiled-witness-in-flight",
+    fault: "a proof is delivered although its calculator is already known to be wrong",
+    file: SUPERVISOR,
+    before: "plan.compare || !this.#excluded.has(entry.wasm)",
+    after: "true",
+    killer: SAMPLED,
+  },
+  {
+    id: "recompiled-witness-preferred",
+    fault: "a comparison proves the recompiled witness instead of the original's",
+    file: PLAN,
+    before: "return original;",
+    after: "return witness;",
+    killer: COMPARES,
+  },
+  {
+    id: "recompiled-accepts-more",
+    fault: "a recompiled calculator that skips an assertion stays in use",
+    file: PLAN,
+    before: "error instanceof NoWitness",
+    after: "false",
+    killer: COMPARES,
+  },
+  {
+    id: "recompiled-witness-unverified",
+    fault: "a recompiled witness is written to disk, or used for an unverified proof",
+    file: "worker-sim/prover/dispatch.ts",
+    before: "await ask(job, undefined, signal).finally",
+    after: "await calculators.run(job, signal, (planned) => ask(planned, undefined, signal)).finally",
+    killer: test(FALLBACK, "witness files and unverified proofs always come from the original calculator"),
+  },
+  {
+    id: "recompiler-ignores-memory",
+    fault: "recompiling takes a pool beyond MEMORY_GB",
+    file: SUPERVISOR,
+    before: "if (bytes > this.#memory.freeBytes()) return;",
+    after: "",
+    killer: test(
+      FALLBACK,
+      "a recompiled calculator is dropped when proofs need its memory, and rebuilt only once there is enough",
+    ),
+  },
+  {
+    id: "recompiler-accepts-any-library",
+    fault: "a calculator with different arithmetic is recompiled",
+    file: "worker-sim/prover/recompiler/circom-module.ts",
+    before: "LIBRARY_HASHES.includes(",
+    after: "Boolean(",
+    killer: test(DIFFERENTIAL, "rejects %s"),
+  },
+  {
+    id: "recompiled-tags-cancel",
+    fault: "the difference of two large elements is the difference of their addresses",
+    file: "worker-sim/prover/recompiler/fast-paths.ts",
+    before: "both(inRange(sub(a, b)), isSmall(b))",
+    after: "inRange(sub(a, b))",
+    killer: EDGES,
+  },
+  {
+    id: "recompiled-quotient-too-large",
+    fault: "a product just below a multiple of the prime is reduced incorrectly",
+    file: "worker-sim/prover/recompiler/field.ts",
+    before: "(1 - 2 ** -48)",
+    after: "(1 + 2 ** -40)",
+    killer: EDGES,
+  },
 ];

@@ -6,11 +6,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { readSignals } from "../../../src/proofs/signal-input.ts";
+import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator.ts";
 import { COMPARE_EVERY } from "../../../worker-sim/prover/recompiled-calculators.ts";
 import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
 import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/threads.ts";
+import { calculateAsPlanned, newPlan, STATE } from "../../../worker-sim/prover/witness-plan.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { eventually } from "../../cluster/harness.ts";
 import { compileCircom } from "./differential.ts";
@@ -107,11 +110,17 @@ test("the first recompiled witness is compared with the original's", async () =>
   expect(events).toEqual(["built", "disagreed"]);
 });
 
-test("accepting an input that the original rejects counts as a disagreement", async () => {
-  const { events, build, prove } = start();
-  await build();
-  await expect(prove(REJECTED)).rejects.toMatchObject({ code: "invalid-input" });
-  expect(events).toEqual(["built", "disagreed"]);
+test("a comparison uses the original's verdict and witness, and reports any difference", async () => {
+  const original = (await loadCalculator(readFileSync(circuitFiles("mul").wasm))) ?? expect.unreachable();
+  const plan = newPlan(twin, true);
+  const signals = (s: number) => readSignals({ p: 2, s }, "input");
+  const calculate = (s: number) => calculateAsPlanned(plan, original, signals(s));
+  expect(calculate(SILENTLY_WRONG)).toEqual(original.calculate(signals(SILENTLY_WRONG)));
+  expect(plan.state[0]).toBe(STATE.disagreed);
+  calculate(3);
+  expect(plan.state[0]).toBe(STATE.agreed);
+  expect(() => calculate(REJECTED)).toThrow(NoWitness);
+  expect(plan.state[0]).toBe(STATE.disagreed);
 });
 
 test("later witnesses are sampled, and a disagreement also discards those in flight", async () => {

@@ -78,9 +78,9 @@ test("a stack overflow fails instead of overwriting signals", { timeout: TIMEOUT
       template Main() { signal input depth; signal output out; out <-- deep(depth); }
       component main = Main();`),
   );
-  expect(difference({ depth: 700 })).toBeUndefined();
-  expect(() => original({ depth: 850 })).not.toThrow();
-  expect(() => recompiled({ depth: 850 })).toThrow("out of bounds");
+  expect(difference({ depth: 20 })).toBeUndefined();
+  expect(() => original({ depth: 28 })).not.toThrow();
+  expect(() => recompiled({ depth: 28 })).toThrow("out of bounds");
 });
 
 describe("unrecognized calculators", () => {
@@ -109,6 +109,16 @@ describe("unrecognized calculators", () => {
     const start = body.byteOffset - code.byteOffset + wasm.indexOf(code);
     changed.set(after, start + body.indexOf(Buffer.from(before)));
     expect(() => recompile(changed)).toThrow(Unrecognized);
+  });
+
+  test("rejects code that overwrites a temporary value before using it, as circom 2.0.8's can", () => {
+    const changed = readFileSync(circuitFiles("mul2").wasm);
+    const body = parseCalculator(changed).functions.at(-1)?.body ?? expect.unreachable();
+    const template = changed.subarray(changed.indexOf(body)).subarray(0, body.length);
+    // Move every temporary value of `p * s + 1` into the first slot.
+    const secondSlot = Buffer.from([OP.const32, 40, OP.add32]);
+    while (template.includes(secondSlot)) template[template.indexOf(secondSlot) + 1] = 0;
+    expect(() => recompile(changed)).toThrow("reuse of a temporary");
   });
 
   test("rejects another field", () => {

@@ -21,7 +21,7 @@ import type { WitnessLocation } from "./read-witness.ts";
 import { LIMBS_OFFSET, P, planMemory, SLOT_BYTES, wordOfConstant } from "./representation.ts";
 import { ROUTINE_TYPE, routineBodies, SCRATCH_SLOTS } from "./routines.ts";
 import { adaptRuntime, INPUT_COPIER_TYPE, inputCopierBody } from "./runtime.ts";
-import { type Constants, translate } from "./translate.ts";
+import { type Constants, frameOf, translate } from "./translate.ts";
 
 /** Node's type declarations lack WebAssembly. */
 declare const WebAssembly: { readonly Module: new (bytes: Uint8Array) => object };
@@ -70,7 +70,8 @@ export function recompile(original: Uint8Array): Recompiled {
   const circom = parseCalculator(original);
   const { functions, importCount, typeCount, stackPointer } = circom;
   const dataBytes = stackPointer.bytes.readUInt32LE();
-  const layout = planMemory(circom.signals, dataBytes, SCRATCH_SLOTS);
+  const frameBytes = functions.reduce((total, source) => total + (frameOf(source)?.bytes ?? 0), 0);
+  const layout = planMemory(circom.signals, dataBytes, SCRATCH_SLOTS, frameBytes);
   recognize(layout.pages * PAGE_BYTES < 2 ** 32, "memory size");
   stackPointer.bytes.writeUInt32LE(layout.stack);
   const constants = convertConstants(circom.constants);

@@ -37,8 +37,8 @@ export const CELLS_PER_SLOT = SLOT_BYTES / CELL_BYTES;
  * their cells. Unlike a division, it distributes over the terms of an address, so most of it is constant-folded.
  */
 export const ONE_FIFTH = 0xcccccccd | 0;
-/** Unused stack space costs only addresses. */
-const STACK_SLOTS = 1_600_000;
+/** Stack space for recursive calls. With much more, V8 would collect garbage for every new instance. */
+const RECURSION_SLOTS = 50_000;
 
 /** The addresses at which the regions start. All slots with cells are a multiple of 40 bytes apart. */
 export interface Layout {
@@ -49,10 +49,19 @@ export interface Layout {
   readonly pages: number;
 }
 
-/** Appends our regions to circom's static data, which ends at `dataEnd`. */
-export function planMemory(signals: number, dataEnd: number, scratchSlots: number): Layout {
+/**
+ * Appends our regions to circom's static data, which ends at `dataEnd`.
+ *
+ * @param frameBytes The total size of one stack frame for each template and function.
+ */
+export function planMemory(
+  signals: number,
+  dataEnd: number,
+  scratchSlots: number,
+  frameBytes: number,
+): Layout {
   const staticSlots = Math.ceil((dataEnd - signals) / SLOT_BYTES);
-  const slots = staticSlots + scratchSlots + STACK_SLOTS;
+  const slots = staticSlots + scratchSlots + Math.ceil(frameBytes / SLOT_BYTES) + RECURSION_SLOTS;
   const scratch = signals + staticSlots * SLOT_BYTES;
   const pages = Math.ceil((signals + slots * (SLOT_BYTES + CELL_BYTES)) / PAGE_BYTES);
   const cells = pages * PAGE_BYTES - slots * CELL_BYTES;

@@ -69,11 +69,14 @@ export function cellOfSlot(layout: Layout, slot: Linear): Code {
   return evaluate(plus(times(slot, constant(ONE_FIFTH)), constant(cellAt(layout, 0))));
 }
 
-/**
- * Returns the locals that point to a function's variables, its temporary values and, in a template, its
- * signals. Returns undefined if the function doesn't start by setting up such a stack frame.
- */
-function framePointersOf({ body, parameters }: CircomFunction): number[] | undefined {
+interface Frame {
+  readonly bytes: number;
+  /** The locals that point to the variables, the temporary values and, in a template, the signals. */
+  readonly pointers: readonly number[];
+}
+
+/** Returns undefined unless the function starts by setting up a stack frame, as those of a circuit do. */
+export function frameOf({ body, parameters }: CircomFunction): Frame | undefined {
   const reader = new Reader(body);
   const prologue = match(
     reader,
@@ -83,11 +86,11 @@ function framePointersOf({ body, parameters }: CircomFunction): number[] | undef
     [OP.const32, ANY, OP.call, ANY, OP.set, ANY],
   );
   if (prologue === undefined) return undefined;
-  const [, variables = 0, , , temporaries = 0] = prologue;
+  const [, variables = 0, , , temporaries = 0, bytes = 0] = prologue;
   const isTemplate = parameters === 1;
   const signals = isTemplate ? match(reader, add32(local(0), int32(4)), OP.load32, 2, 0, OP.set, ANY) : [];
   recognize(signals, "template");
-  return [variables, temporaries, ...signals];
+  return { bytes, pointers: [variables, temporaries, ...signals] };
 }
 
 class Translator {
@@ -104,13 +107,13 @@ class Translator {
   readonly #a: Local;
   readonly #b: Local;
 
-  constructor(source: CircomFunction, framePointers: number[], target: Target, constants: Constants) {
+  constructor(source: CircomFunction, frame: Frame, target: Target, constants: Constants) {
     this.#reader = new Reader(source.body);
     this.#target = target;
     this.#constants = constants;
     const [declared = 0] = match(this.#reader, 1, ANY, TYPE.i32) ?? [];
     let next = source.parameters + declared;
-    this.#frameCells = new Map(framePointers.map((pointer) => [pointer, local(next++)]));
+    this.#frameCells = new Map(frame.pointers.map((pointer) => [pointer, local(next++)]));
     this.#destination = local(next++);
     this.#emit([2, unsigned(next - source.parameters), TYPE.i32, 2, TYPE.i64]);
     this.#a = local(next++);
@@ -178,11 +181,14 @@ class Translator {
   }
 
   #translateOperator(operator: Operator): void {
+    const liveResults = this.#operands.filter(({ result }) => result !== undefined);
     const right = isUnary(operator) ? undefined : this.#wordOf(this.#pop());
     const left = this.#wordOf(this.#pop());
     const slot = this.#popInteger();
     const [pointer, ...indexes] = slot.terms;
     recognize(pointer?.factor === 1 && indexes.length === 0 && isPure(slot), "destination of an operator");
+    // We read an operand earlier than circom does, which is equivalent only if nothing overwrites it meanwhile.
+    recognize(!liveResults.some(({ offset }) => offset === slot.offset), "reuse of a temporary");
     const cell = this.#cellOf(slot);
     const word = this.#apply(operator, left, right, addressOf(cell));
     const stored = [set(this.#a, word), store(cell.base, cell.offset, this.#a)];
@@ -285,6 +291,6 @@ class Translator {
 
 /** Returns the new body, or undefined if the function isn't one of the circuit's. Throws `Unrecognized`. */
 export function translate(source: CircomFunction, target: Target, constants: Constants): Buffer | undefined {
-  const framePointers = framePointersOf(source);
-  return framePointers && new Translator(source, framePointers, target, constants).run();
+  const frame = frameOf(source);
+  return frame && new Translator(source, frame, target, constants).run();
 }
