@@ -5,3 +5,9 @@ export const nodeOptions: typeof OfNode.nodeOptions = () => ({});
 export const proxyOf: typeof OfNode.proxyOf = () => undefined;
 export const isNodeFetch: typeof OfNode.isNodeFetch = () => false;
 export const clusterFetch = (): typeof fetch => fetch.bind(globalThis);
+// A browser doesn't reveal why a connection failed.
+export const connectionFailure: typeof OfNode.connectionFailure = () => undefined;
+export const reasonOf: typeof OfNode.reasonOf = (error) => String(Object(error).message || error);
+export const streamPart: typeof OfNode.streamPart = () => {
+  throw new Error("streamed uploads require Node");
+};

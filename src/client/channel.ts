@@ -10,7 +10,7 @@ import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
 import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
-import { clusterFetch, isNodeFetch, proxyOf } from "./node-fetch.ts";
+import { clusterFetch, isNodeFetch, proxyOf, streamPart } from "./node-fetch.ts";
 import { following } from "./redirects.ts";
 import { SilentHosts } from "./silent-hosts.ts";
 import type { PartBody } from "./stalls.ts";
@@ -182,7 +182,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     if (part === undefined) return request;
     if (!isNodeFetch(send)) return { ...request, body: await part.whole() };
     const headers = { ...request.headers, "content-length": String(part.size) };
-    return { ...request, headers, body: part.stream(attempt), duplex: "half" } as RequestInit;
+    return { ...request, headers, body: streamPart(part, attempt), duplex: "half" } as RequestInit;
   }
 
   /** Names an address in an error. */

@@ -1,7 +1,7 @@
 /** The errors of the client. */
 import type { FieldError } from "../api/problem.ts";
 import type { ProblemCode } from "../api/problem-codes.ts";
-import { connectionFailure, reasonOf } from "./connection-errors.ts";
+import { connectionFailure, reasonOf } from "./node-fetch.ts";
 
 export { reasonOf };
 

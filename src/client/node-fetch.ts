@@ -6,6 +6,9 @@
  */
 import { isLoopback } from "../api/loopback.ts";
 
+export { connectionFailure, reasonOf } from "./connection-errors.ts";
+export { streamPart } from "./part-stream.ts";
+
 interface Dispatcher {
   dispatch(options: object, handler: unknown): boolean;
 }

@@ -2,7 +2,7 @@
 import { build } from "esbuild";
 import { expect, test } from "vitest";
 
-const BYTES_MAX = 46_000;
+const BYTES_MAX = 43_000;
 
 test("the client is one small script for browsers, without any package", async () => {
   const { metafile, outputFiles } = await build({

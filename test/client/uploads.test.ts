@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
+import { streamPart } from "../../src/client/part-stream.ts";
 import { PartBody, stall } from "../../src/client/stalls.ts";
 import { answering, errorOf, failing } from "./scripted-server.ts";
 
@@ -58,7 +59,7 @@ test("a part that takes longer than the limit is not ended while it moves", asyn
     return new ArrayBuffer(end - start);
   });
   const attempt = new AbortController();
-  const sent = await new Response(part.stream(attempt)).arrayBuffer();
+  const sent = await new Response(streamPart(part, attempt)).arrayBuffer();
   expect(elapsed_ms).toBeGreaterThan(stall.ms);
   expect([sent.byteLength, attempt.signal.aborted]).toEqual([2 ** 22, false]);
 });
