@@ -166,7 +166,9 @@ test("a file that changes or goes during the run fails alone, and a full store o
   rmSync(path("large/24"));
   await worker.complete(first, "first");
   worker.echo();
-  expect(await running).toMatch(/Waiting to retry: .*large\/24: .*doesn't exist.*\n14 of 15 results/s);
+  expect(await running).toMatch(
+    /Waiting to retry: .*FILE_STORAGE_MB.*large\/24: .*doesn't exist.*\n14 of 15 results/s,
+  );
   expect(results("of-large")[23]).toBe("{} block=changed!");
 });
 

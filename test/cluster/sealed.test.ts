@@ -328,8 +328,8 @@ test("what cannot be sealed is refused with the reason, and a mistake sends no s
       ["hash", input, "--seal", recipient, "--public", "context,preimage"],
       /preimage, which isn't a public input/,
     ],
-    [["echo", `{"input":{},"secret":"${SECRET}"}`, "--seal", recipient], /has secret beside input/],
-    [["echo", '{"files":{"a":{"file_id":"a"}}}', "--seal", recipient], /file a is not sealed/],
+    [["echo", `{"input":{},"secret":"${SECRET}"}`, "--seal", recipient], /has "secret" next to "input"/],
+    [["echo", '{"files":{"a":{"file_id":"a"}}}', "--seal", recipient], /file a is not sealed/i],
   ];
   for (const [args, reason] of mistakes) expect((await troika("submit", ...args)).text).toMatch(reason);
 });
