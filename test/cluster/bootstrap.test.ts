@@ -16,7 +16,7 @@ describe.concurrent("bootstrap", () => {
     });
     expect(first).toMatchObject({
       status: "unhealthy",
-      reason: "waiting for coordinator-3",
+      reason: "waiting for coordinator-3 before bootstrapping the cluster",
       raft: { state: "Follower", is_leader: false, term: 0, leader_address: "" },
     });
     const second = await cluster.json("/replicas/coordinator-2/health");

@@ -179,7 +179,7 @@ describe("POST /api/v1/cluster/import", () => {
       ["", "the body is empty"],
       ["no json", "line 1: the line is not valid JSON"],
       [second, "the body does not start with an export's header line"],
-      ['{"type":"event","record":{}}', "line 2: record.v must be 1", part],
+      ['{"type":"event","record":{}}', "line 2: record.v is missing: it must be 1", part],
       [header.replace('"v":1', '"v":2'), "line 1: v must be 1"],
       ['{"type":"quota","record":{}}', 'line 2: type is "quota", which this version does not support', part],
     ];

@@ -432,7 +432,7 @@ describe("POST /api/v1/tasks/bulk", () => {
   });
 
   test.each<[string, object, RegExp]>([
-    ["without an action", { filter: { tag: "x" } }, /^action must be one of cancel, retry/],
+    ["without an action", { filter: { tag: "x" } }, /^action is missing: it must be one of cancel, retry/],
     ["with an unknown action", { action: "archive", filter: { tag: "x" } }, /^action must be one of/],
     ["without a filter", { action: "cancel" }, /^filter /],
     ["without any condition", { action: "cancel", filter: {} }, /^filter must have at least one condition/],

@@ -36,7 +36,7 @@ describe("bootstrap", () => {
     expect(decision).toEqual({
       type: "wait",
       for: ["coordinator-2"],
-      reason: "waiting for coordinator-2",
+      reason: "waiting for coordinator-2 before bootstrapping the cluster",
     });
   });
 

@@ -213,7 +213,7 @@ test("the retry of a completed task says how to replace its result", () => {
   const m = Graphs.begun();
   m.add("a");
   m.prove();
-  expect(m.change("retry-task", "a")).toMatchObject({ detail: expect.stringMatching(/delete .* submit/) });
+  expect(m.change("retry-task", "a")).toMatchObject({ detail: expect.stringMatching(/delete .* resubmit/) });
 });
 
 test("rules 9 raise, report and reopen nothing", () => {

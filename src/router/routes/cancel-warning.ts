@@ -35,6 +35,6 @@ export async function warnOfDependents(
   const tasks = `${unread.length > 0 ? "at least " : ""}${found.size} ${found.size === 1 ? "task" : "tasks"}`;
   const which = onlyTagExcludes(filter) ? "without that tag" : "outside the filter";
   context.warnings.add(
-    `${tasks} ${which} ${dry_run ? "would" : "will"} also fail because of a canceled dependency. To resume that work later, retry by tag or ID, as in "troika retry ${first}", which also retries the dependencies`,
+    `${tasks} ${which} ${dry_run ? "would" : "will"} fail because of a canceled dependency. To resume that work later, retry by tag or ID, as in "troika retry ${first}", which also retries the dependencies`,
   );
 }
