@@ -7,11 +7,11 @@ import { JoinedMarker } from "../../src/replica/membership/joined-marker.ts";
 import { MovedMembers } from "../../src/replica/membership/moved-members.ts";
 import type { Store } from "../../src/replica/storage/store.ts";
 
-test("a call from a cluster with another id does not make a marked host found its own", async () => {
-  const name = "coordinator-1";
-  const identity = new Identity({
+function markedHost(name: string, hosts: readonly string[] = [name]): Identity {
+  const addresses = new Map(hosts.map((host) => [host, `https://${host}.example`]));
+  return new Identity({
     name,
-    configuration: parseConfiguration({ CLUSTER_ID: "restored", REPLICAS: "1" }),
+    configuration: { ...parseConfiguration({ CLUSTER_ID: "restored", REPLICAS: "1" }), addresses },
     store: { state() {}, setState() {} } as unknown as Store,
     jurisdiction: undefined,
     claim: async () => undefined,
@@ -22,6 +22,20 @@ test("a call from a cluster with another id does not make a marked host found it
     joined() {},
     log() {},
   });
+}
+
+test.each([
+  ["storage-lost", ["coordinator-3"]],
+  ["not-founded", ["coordinator-1", "coordinator-3"]],
+])("coordinator-3 reports %s without its database if the hosts are %j", async (code, hosts) => {
+  const identity = markedHost("coordinator-3", hosts);
+  await identity.discoverPeers();
+  expect(identity.declined.code).toBe(code);
+});
+
+test("a call from a cluster with another id does not make a marked host found its own", async () => {
+  const name = "coordinator-1";
+  const identity = markedHost(name);
   await identity.discoverPeers();
   const members = [{ name, incarnation: "old" }];
   identity.receiveFounding({ v: 2, cluster_id: "troika", founding_id: "f", members, known_as: "old" });

@@ -132,7 +132,7 @@ export class Identity {
     const names = replicaNames(configuration);
     const answers = await Promise.all(this.#others.map((other) => this.#introductionOf(other)));
     // The refusal is null if it could not be checked.
-    const refusal = name === names[0] ? await this.#refusalToFound().catch(() => null) : undefined;
+    const refusal = await this.#refusalToFound().catch(() => null);
     this.#discovering = false;
     // Another replica may have sent the founding meanwhile.
     if (this.#founding || this.#waiting.code !== "not-founded") return;
@@ -156,13 +156,17 @@ export class Identity {
 
   /** Why this replica must not found the group. Rejects if that cannot be found out now. */
   async #refusalToFound(): Promise<Waiting | undefined> {
-    const { configuration, marker, claim } = this.#options;
-    if (configuration.replicas === 1 && (await marker?.exists())) {
+    const { name, configuration, marker, claim } = this.#options;
+    const isFounder = name === replicaNames(configuration)[0];
+    // The last host of a cluster that has shrunk can have any name, and no peer can tell it about its loss.
+    const isAlone = isFounder ? configuration.replicas === 1 : configuration.addresses.size === 1;
+    if (isAlone && (await marker?.exists())) {
       const reason =
         `storage lost: this host's database is missing or empty, although it was part of the cluster ${configuration.cluster_id}. ` +
         "Check that its disk is mounted. If the data is gone, restore the cluster from a backup, or replace this host if other hosts still have a quorum: see docs/disaster.md";
       return { code: "storage-lost", reason };
     }
+    if (!isFounder) return undefined;
     if (await marker?.isInvited()) {
       const reason =
         "this host was invited to an existing cluster, so it won't bootstrap a new one. Rerun `troika hosts install` with an invitation, " +
