@@ -13,6 +13,9 @@ const LOG_EVERY_MS = 60_000;
 
 export class HostMismatch extends Error {}
 
+/** Unlike a wrong key or CA, this doesn't suggest that the host belongs to another cluster. */
+export class ExpiredCertificate extends HostMismatch {}
+
 /** Whether the text reports an expired certificate of a host. */
 export const namesExpiry = (text: string): boolean => text.includes(RENEWAL);
 
@@ -27,7 +30,7 @@ function logged(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch 
     loggedAt.set(cause, Date.now());
     log({ level: "error", replica: own, message: `peers: ${message}` });
   }
-  return new HostMismatch(message);
+  return remedy === RENEWAL ? new ExpiredCertificate(message) : new HostMismatch(message);
 }
 
 /** Logs the refusal. A key belongs to a pair of names, so a call that reaches another replica than it means is refused too. */

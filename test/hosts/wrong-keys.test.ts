@@ -66,6 +66,11 @@ test("an expired certificate is reported as such, with the remedy", async () => 
   await three.start();
   await expect.poll(shown, PATIENT).toMatch(/^coordinator-3 +certificate expired/m);
   expect(await shown()).toMatch(/warning: .*host\.pem.*coordinator-3.*expired.*troika hosts install/);
+  await eventually("another host leads", () => group.client.cluster.transferLeadership(ENTRY));
+  const code = "replica-unreachable";
+  await expect(add()).rejects.toMatchObject({ code, message: expect.stringContaining("has expired") });
+  const { cluster } = createClient({ url: entry.url, retry_for_ms: 0 });
+  await expect(cluster.promote(THREE)).rejects.toMatchObject({ code });
 });
 
 test("a certificate of another authority is named, with the remedy", async () => {
