@@ -261,6 +261,6 @@ export async function requestBody(given: object, parts: RequestParts): Promise<o
     if (isSealed(body)) checkClearInput(definition, body.input as object);
     return body;
   } catch (error) {
-    throw error instanceof InvalidField ? notSent(error.message) : error;
+    throw error instanceof InvalidField ? notSent(`${error.message}. The task was not sent`) : error;
   }
 }
