@@ -13,6 +13,8 @@ import { backupWith, hasGenerationOf } from "./generations.ts";
 import type { LastBackup } from "./last-backup.ts";
 import { WorkCounts } from "./work-counts.ts";
 
+/** The installer gives the cluster of a rehearsed restore an ID with this prefix, so that any machine recognizes it. */
+export const REHEARSAL_PREFIX = "troika-rehearsal-";
 const ROLLED_BACK = "the cluster was rolled back to an earlier state";
 
 export interface Next extends Contents {
@@ -75,6 +77,8 @@ export async function reasonToHold(
   origin: Origin,
 ): Promise<string | undefined> {
   const { state, founding_id, export_id } = last;
+  if (next.head.cluster_id.startsWith(REHEARSAL_PREFIX) && founding_id !== origin.founding_id)
+    throw new Problem("This cluster is a rehearsal, so it can't replace another cluster's backup.");
   if (state.type === "renamed") return `its ${EXPORT} was renamed or moved away`;
   const is_another =
     (founding_id !== undefined && founding_id !== origin.founding_id) ||

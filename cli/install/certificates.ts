@@ -4,7 +4,7 @@ import { lstatSync } from "node:fs";
 import { join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { Problem } from "../../process/problem.ts";
-import { clientUrls, coversUrl, localUrl } from "../host-settings/public-names.ts";
+import { advertisedUrls, coversUrl, localUrl } from "../host-settings/public-names.ts";
 import { HOST_CERTIFICATE, PUBLIC_CERTIFICATE } from "../host-settings/settings.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { shellWord } from "../terminal/output.ts";
@@ -12,7 +12,7 @@ import { type HostFiles, type KeyPairNames, publicCertificate, type Texts } from
 import { HOST_USER } from "./host-service.ts";
 import type { Installed } from "./inspect.ts";
 import type { InstallOptions } from "./options.ts";
-import { probe } from "./probe.ts";
+import { identityAt, probe } from "./probe.ts";
 
 function attempt<Result>(action: () => Result): Result | undefined {
   try {
@@ -76,21 +76,27 @@ export async function requireKeyPairs(
     );
 }
 
-/** @throws {Problem} if a running host would switch to a public certificate that all clients reject */
+/** @throws {Problem} if a running host would switch to a public certificate that its current clients reject */
 export async function requireAcceptedCertificate(
   { host, paths }: Installed,
   { publicName }: InstallOptions,
 ): Promise<void> {
   const certificate = publicCertificate(host);
   if (certificate === undefined) return;
-  const urls = clientUrls({ ...host.settings, ...(publicName && { public_names: publicName }) });
-  const invalid = validityError(certificate);
-  if (invalid === undefined && urls.some((url) => coversUrl(certificate, url))) return;
+  const settings = { ...host.settings, ...(publicName && { public_names: publicName }) };
+  const running = await probe(`${localUrl(settings)}/livez`).catch(() => undefined);
+  const current = running?.certificate;
   // A restart does no harm if the host is down, or already uses this certificate.
-  const running = await probe(`${localUrl(host.settings)}/livez`).catch(() => undefined);
-  if (running === undefined || running.shows(certificate)) return;
-  const names = urls.map((url) => new URL(url).hostname).join(", ");
-  throw new Problem(
-    `${join(paths.host, "tls/public.pem")} ${invalid ?? `covers none of the cluster's names (${names})`}, so clients would reject it. Nothing was changed. Replace the certificate${invalid ? "" : " or list its names with --public-name"}, or add --force to use it anyway.`,
-  );
+  if (current === undefined || running?.shows(certificate)) return;
+  const dropped = advertisedUrls(settings).filter((url) => coversUrl(current, url) && !coversUrl(certificate, url));
+  const identities = await Promise.all(dropped.map(identityAt));
+  // This host doesn't need a name at which another host responds.
+  const needed = dropped.filter((_, at) => (identities[at]?.host ?? settings.replica) === settings.replica);
+  const invalid = validityError(certificate);
+  if (invalid === undefined && needed.length === 0) return;
+  const names = needed.map((url) => new URL(url).hostname).join(" or ");
+  const reason = invalid
+    ? `${invalid}, so clients would reject it. Replace it`
+    : `doesn't cover ${names}, so clients could no longer connect there. Use a certificate that covers every --public-name, with one name for each host`;
+  throw new Problem(`${join(paths.host, "tls/public.pem")} ${reason}, or add --force to use it anyway. Nothing was changed.`);
 }

@@ -78,7 +78,7 @@ export function prepareSteps(
     if (source.type === "given") return;
     // `hosts init` must read an existing host's current tokens, and not an outdated copy in root's directory.
     if (existsSync(join(paths.host, "host.json"))) await adopt(paths, replica);
-    if (source.type === "new") await createCluster(paths, source, authority);
+    if (source.type === "new") await createCluster(paths, source, installation.plan.isRehearsal, authority);
     else if (source.type === "invited") await acceptInvitation(paths, source.invitation);
     else await renewHosts(paths, replica, options);
   }

@@ -16,7 +16,7 @@ import { planBackup } from "./plan-backup.ts";
 import { planRefill, planRestore, type Restore, requireWholeBackup } from "./plan-restore.ts";
 import { givenVariables, planSource, type Source } from "./plan-source.ts";
 import { requireQuorumWithout } from "./quorum.ts";
-import { isRehearsal, requireOtherBucket, requireRehearsalFlags } from "./rehearsal.ts";
+import { isRehearsal, requireOtherBucket, requireOtherNames, requireRehearsalFlags } from "./rehearsal.ts";
 import { bucketOf } from "./restore.ts";
 import type { ServerBackup } from "./server-backup.ts";
 
@@ -122,6 +122,7 @@ export async function planInstallation(root: string, options: InstallOptions): P
       : planned;
   if (rehearses && found.type === "empty")
     requireOtherBucket(restore?.rehearsal, await givenVariables(options));
+  if (rehearses) requireOtherNames(options, (restore?.record ?? found.record?.restore)?.old_urls);
   const refill = await planRefill(found, options);
   const source = await planSource(found, options, restore);
   await checkCertificates(found, source, options);

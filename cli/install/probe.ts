@@ -14,6 +14,8 @@ const HEALTH_MS = 5_000;
 export interface Probed {
   readonly status: number;
   readonly body: string;
+  /** The certificate that the server presented, in PEM format. */
+  readonly certificate: string | undefined;
   /** Whether the server has the key of this certificate. */
   readonly shows: (certificate: string | undefined) => boolean;
 }
@@ -32,6 +34,7 @@ export async function probe(url: string, timeout_ms = ANSWER_MS): Promise<Probed
   return {
     status: response.statusCode ?? 0,
     body,
+    certificate: shown?.toString(),
     shows: (pem) => pem !== undefined && new X509Certificate(pem).fingerprint256 === shown?.fingerprint256,
   };
 }

@@ -1,5 +1,6 @@
 /** Keeps a rehearsed restore away from production's bucket and backups, also in later runs of the installer. */
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { urlHost } from "../host-settings/public-names.ts";
 import type { InstallRecord } from "../hosts/record.ts";
 import type { Texts } from "./host-files.ts";
 import type { Found } from "./inspect.ts";
@@ -34,4 +35,12 @@ export function requireOtherBucket(rehearsal: InstallRecord["rehearsal"], variab
     throw new Problem(
       "S3_URL is production's bucket, whose files a rehearsal would delete. Use another bucket, or none.",
     );
+}
+
+/** With one of production's names, a rehearsal would direct its own clients and pools to production. */
+export function requireOtherNames({ publicName = [] }: InstallOptions, productionUrls: readonly string[] = []): void {
+  const taken = productionUrls.map((url) => new URL(url).hostname);
+  const shared = publicName.find((name) => name !== "localhost" && taken.includes(urlHost(name)));
+  if (shared !== undefined)
+    throw new UsageProblem(`${shared} is one of production's names. Give the rehearsal a --public-name of its own.`);
 }

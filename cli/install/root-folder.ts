@@ -4,6 +4,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { NODE_ID } from "../../src/api/members.ts";
+import { REHEARSAL_PREFIX } from "../backup/data-loss.ts";
 import { type InitOptions, initHosts } from "../hosts/init.ts";
 import { installedHost, jsonText, updateRecord } from "../hosts/record.ts";
 import type { Paths } from "../system/paths.ts";
@@ -41,9 +42,9 @@ async function rewrite(
 }
 
 /** Any hosts that an interrupted run left in root's directory were never in use, so they can be replaced. */
-export function createCluster(paths: Paths, cluster: NewCluster, authority: Texts = {}): Promise<void> {
+export function createCluster(paths: Paths, cluster: NewCluster, isRehearsal: boolean, authority: Texts = {}): Promise<void> {
   const settings = {
-    cluster_id: `troika-${randomBytes(4).toString("hex")}`,
+    cluster_id: `${isRehearsal ? REHEARSAL_PREFIX : "troika-"}${randomBytes(4).toString("hex")}`,
     // The host must reach itself, wherever its public name points.
     peers: { [FIRST_REPLICA]: `https://127.0.0.1:${cluster.peerPort}` },
     public_names: cluster.public_names,

@@ -70,7 +70,8 @@ test(
     place(second, await issue("127.0.0.1"));
     // Release 0.9.0 left such a host with the public name in its credentials.
     for (const folder of [second.paths.admin, second.paths.job]) writeFileSync(join(folder, "url"), localUrl);
-    const output = await install(second);
+    await expect(install(second)).rejects.toThrow("doesn't cover 127.0.0.2,");
+    const output = await install(second, { force: true });
     expect(await sudo(second, "token", "--list")).toContain("admin-coordinator-2");
     await backUp(second);
     expect(read(second.paths.variables)).toBe(tokens);
@@ -92,7 +93,7 @@ test("a failed renewal leaves the server, its commands and its backup working", 
     ],
     [{ ...next, certificate: "" }, "public.pem is truncated"],
     [await issue(ELSEWHERE, Date.UTC(2020, 0)), "expired on 2020"],
-    [await issue("www.example.com"), "covers none"],
+    [await issue("www.example.com"), `doesn't cover ${ELSEWHERE}`],
     [{ ...next, key: "" }, "public.key isn't"],
   ];
   for (const [files, reason] of mistakes) {
@@ -183,6 +184,7 @@ test(
       [spare, {}],
     ] as const) {
       await expect(install(machine, { ...options, backupTo: disk })).rejects.toThrow("can't use --backup-to");
+      await expect(install(machine, { ...options, publicName: ["127.0.0.1"] })).rejects.toThrow("production's names");
       await expect(install(machine, { ...options, variables })).rejects.toThrow("production's bucket");
       await expect(install(machine, { ...rehearsal, reuseBucket: true })).rejects.toThrow(
         "can't use --reuse-bucket",
@@ -190,6 +192,9 @@ test(
     }
     await expect(install(spare, { restore: disk })).rejects.toThrow("is a rehearsal");
     await expect(sudo(spare, "backup", disk)).rejects.toThrow("is a rehearsal");
+    // Production's tokens work at the rehearsal too, from any machine.
+    const env = { ...credentialVariables(production.paths.job), TROIKA_URL: read(spare.paths.admin, "url") };
+    await expect(promisify(execFile)(process.execPath, [...LAUNCHER, "backup", disk], { env })).rejects.toThrow("is a rehearsal");
     expect(contentsOf(disk)).toEqual(before);
   },
 );
