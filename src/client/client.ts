@@ -112,7 +112,9 @@ export interface TaskCalls {
     options?: WriteOptions,
   ): Promise<Submission>;
   /** With `wait`, returns when the task ends, or after that number of seconds. */
-  get<Proof = unknown>(
+  get(task_id: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskAnswer>;
+  /** The type parameter is the type of a completed task's proof, such as `Groth16Proof`. */
+  get<Proof>(
     task_id: string,
     options?: ReadOptions & { readonly wait?: number },
   ): Promise<WithProof<TaskAnswer, Proof>>;
@@ -142,7 +144,12 @@ export interface TaskCalls {
   /** Cancels, retries or deletes all tasks that match a filter, up to 10,000. `remaining` is the number of further matches. */
   bulk(request: BulkRequest, options?: CallOptions): Promise<BulkDone>;
   /** The proof in the format of snarkjs, or another file that snarkjs needs to verify it. */
-  proof<Content = unknown>(
+  proof(
+    task_id: string,
+    options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
+  ): Promise<unknown>;
+  /** The type parameter is the type of the file's content, such as `Groth16Proof`. */
+  proof<Content>(
     task_id: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
   ): Promise<Content>;
@@ -155,7 +162,9 @@ export interface TaskCalls {
     options?: ReadOptions,
   ): Promise<Arguments>;
   /** Waits until the task ends, or for `timeout_ms` (60 s by default), and returns the task. */
-  wait<Proof = unknown>(
+  wait(task_id: string, options?: ReadOptions & { readonly timeout_ms?: number }): Promise<TaskAnswer>;
+  /** The type parameter is the type of a completed task's proof, such as `Groth16Proof`. */
+  wait<Proof>(
     task_id: string,
     options?: ReadOptions & { readonly timeout_ms?: number },
   ): Promise<WithProof<TaskAnswer, Proof>>;
@@ -163,7 +172,12 @@ export interface TaskCalls {
    * Yields each task once, when it has ended, and returns after the last one. It uses at most four connections for any number
    * of tasks. The ids may come from a generator that is still submitting.
    */
-  waitMany<Proof = unknown>(
+  waitMany(
+    task_ids: Iterable<string> | AsyncIterable<string>,
+    options?: ReadOptions,
+  ): AsyncGenerator<EndedTask, void>;
+  /** The type parameter is the type of a completed task's proof, such as `Groth16Proof`. */
+  waitMany<Proof>(
     task_ids: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
   ): AsyncGenerator<WithProof<EndedTask, Proof>, void>;

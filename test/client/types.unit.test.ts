@@ -63,3 +63,18 @@ test("a completed task has a proof of the given type", async () => {
   expect(task.status === "completed" && task.proof.pi_a).toEqual(proof.pi_a);
   expectTypeOf((await tasks.get<PlonkProof>("t")).proof?.eval_a).toEqualTypeOf<string | undefined>();
 });
+
+test("a wrapper or mock without type parameters still compiles", async () => {
+  const { tasks } = await connect({ status: "completed" });
+  const task = await tasks.get("t");
+  const content: unknown = {};
+  const ended = tasks.waitMany([]);
+  const mock: typeof tasks = {
+    ...tasks,
+    get: async () => task,
+    wait: async () => task,
+    proof: async () => content,
+    waitMany: () => ended,
+  };
+  expect(await mock.wait("t")).toBe(task);
+});
