@@ -73,5 +73,7 @@ function mistakeIn(argument: string, error: SyntaxError): string {
   if (file !== undefined || argument === "-") return fact;
   if (existsSync(argument) || /^[\w./-]+\.(json|toml)$/i.test(argument))
     return `${argument} looks like a file name. To read the input from it, write @${shellWord(argument)}.`;
+  if (/^\s*\{\s*[\w']/.test(argument))
+    return `The input is not valid JSON, because its field names need double quotes. Put the whole input in single quotes so that your shell keeps them, as in '{"a":"1"}', or use @FILE.`;
   return `${fact} Put the JSON in single quotes, as in '{"a":"1"}', or use @FILE.`;
 }

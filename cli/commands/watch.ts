@@ -13,7 +13,7 @@ import type { Client, StoredFile } from "../../src/client/index.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";
 import { explained } from "../connection/errors.ts";
 import { clientFor, type Target } from "../connection/target.ts";
-import { commandFor, type ResultFlags, saveOrExplain } from "../submit/result.ts";
+import { commandFor, type ResultFlags, saveOrExplain, warnIfOutIsFile } from "../submit/result.ts";
 import { withIdentity } from "../submit/sealing.ts";
 import { missingWorker, WORKER_MISSING_MS } from "../tasks/missing-worker.ts";
 import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
@@ -107,6 +107,7 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
       await pause(1_000 * POLL_S, undefined);
       continue;
     }
+    if (seen === "") await warnIfOutIsFile(task, options.out);
     show(task.status, describe(task), task.attempt);
     if (endedStatuses.has(task.status)) return conclude(client, task, options);
     if (task.status === "pending" && Date.now() >= look_for_worker_at) {

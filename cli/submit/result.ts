@@ -83,6 +83,14 @@ export async function saveResult(
   return [...files.keys()];
 }
 
+/** Warns before a long wait that the proof won't be saved. Only a result that is a file can replace a file. */
+export async function warnIfOutIsFile(task: TaskView, out: string | undefined): Promise<void> {
+  if (out === undefined || task.verified !== undefined) return;
+  const existing = await stat(out).catch(() => undefined);
+  if (existing?.isDirectory() === false)
+    warn(`The proof can't be saved, because ${out} is a file. Move it, or pass a directory to --out.`);
+}
+
 export interface ResultFlags extends IdentityFlag, Partial<Pick<TargetFlags, "url" | "state">> {
   readonly out?: string | undefined;
 }

@@ -8,7 +8,9 @@ export const identifier = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$/
     "must be 1 to 128 letters, digits, dots, dashes, colons or underscores, beginning with a letter or digit",
 });
 
-export const taskId = z.uuid({ error: "must be a UUID" }).transform((text) => text.toLowerCase());
+export const taskId = z
+  .uuid({ error: ({ input }) => taskIdMessage(input) })
+  .transform((text) => text.toLowerCase());
 
 /** Task id, number of the lease for this task, and a secret of 16 hex digits. Older leases have no secret. */
 export const LEASE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\.[1-9]\d{0,15}(\.[0-9a-f]{16})?$/;
@@ -136,3 +138,10 @@ export type SchemasOf<Record, Hidden extends keyof Record = never> = {
     ? never
     : Name]-?: z.ZodType;
 } & { readonly [name: string]: z.ZodType };
+
+/** Recognizes what JavaScript puts in a URL when a program passes something other than the ID. */
+function taskIdMessage(given: unknown): string {
+  const wrong = /^(undefined|null|\[object (Object|Promise)\])$/.exec(typeof given === "string" ? given : "");
+  if (wrong === null) return "must be a UUID";
+  return `must be a UUID, but is ${wrong[0]}; await the submission, and pass the task_id field of its response`;
+}

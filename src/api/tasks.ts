@@ -134,7 +134,17 @@ export type Submission = z.output<typeof submission>;
 const BATCH_ITEMS_MAX = 500;
 
 /** The handler validates each item separately with {@link batchItem}, so that one invalid item does not fail the others. */
-export const batch = z.object({ items: z.array(z.unknown()).min(1).max(BATCH_ITEMS_MAX) });
+export const batch = z.object({
+  items: z
+    .array(z.unknown(), {
+      error: ({ code }) =>
+        code === "invalid_type"
+          ? 'must be a list of tasks, like [{"circuit":"NAME","input":{…}}]'
+          : undefined,
+    })
+    .min(1)
+    .max(BATCH_ITEMS_MAX),
+});
 
 /** The fields of a submission for a registered circuit, for the documentation. */
 export const registeredSubmission = z.object({

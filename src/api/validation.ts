@@ -65,8 +65,11 @@ function typeMessage({
 }: z.core.$ZodRawIssue<z.core.$ZodIssueInvalidType>): string {
   if (expected === "nonoptional") return "is required";
   const type = typeNames[expected] ?? expected;
-  if ((expected === "object" || expected === "record") && input !== undefined && path.length > 0)
-    return `must be an object like ${outline(inst as z.core.$ZodType)}`;
+  if ((expected === "object" || expected === "record") && input !== undefined && path.length > 0) {
+    const isFilePath = path.at(-2) === "files" && typeof input === "string" && /[./\\]/.test(input);
+    const advice = isFilePath ? "; upload the file first, and pass the result" : "";
+    return `must be an object like ${outline(inst as z.core.$ZodType)}${advice}`;
+  }
   if (Array.isArray(input)) return `must be ${type}, not a list`;
   return `must be ${type}${typeof input === "string" ? ", not a string" : ""}`;
 }

@@ -10,7 +10,7 @@ import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
 import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
-import { clusterFetch, isNodeFetch, proxyOf, streamPart } from "./node-fetch.ts";
+import { clusterFetch, connectionFailure, isNodeFetch, proxyOf, streamPart } from "./node-fetch.ts";
 import { following } from "./redirects.ts";
 import { SilentHosts } from "./silent-hosts.ts";
 import type { PartBody } from "./stalls.ts";
@@ -81,7 +81,9 @@ export function addresses(options: ClientOptions): readonly string[] {
     .filter((url) => url !== "");
   if (list.length > 0) return list;
   if (options.binding !== undefined) return [BINDING_URL];
-  throw new Error("createClient needs the cluster's address in `url` or `urls`, or a `binding`");
+  throw new Error(
+    "the address is missing: pass `url` or `urls`, or a `binding`, as in createClient({ url })",
+  );
 }
 
 export function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
@@ -282,6 +284,13 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       deadline ??= Date.now() + retry_for_ms;
       const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });
       if (!result.retryable || isUntrusted(result.cause) || overdue.has(call)) throw result;
+      // A local server won't switch to HTTPS. On a network, the response may be from a temporary login page.
+      if (
+        connectionFailure(result.cause) === "not-https" &&
+        urls.length === 1 &&
+        isLoopback(new URL(`${urls[0]}`).hostname)
+      )
+        throw result;
       const waits_ms = (call.repeat_until ?? 0) - Date.now();
       const is_in_time = Date.now() + pause_ms <= deadline;
       if (!is_in_time && waits_ms <= 0) throw result;

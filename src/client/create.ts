@@ -210,7 +210,11 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
         postJson(at`/api/v1/tasks/${task_id}/retry`, undefined, "task_id", options),
       delete: (task_id, { signal, retry_for_ms } = {}) =>
         deleting(channel, { path: at`/api/v1/tasks/${task_id}`, signal, retry_for_ms }, "task-not-found"),
-      wait: waitForTask.bind(undefined, channel) as TaskCalls["wait"],
+      wait: ((task_id: string, options: Parameters<typeof waitForTask>[2]) => {
+        for (const name in options)
+          if (/^timeout(Ms)?$/.test(name)) onWarning(`${name} was ignored; use timeout_ms`);
+        return waitForTask(channel, task_id, options);
+      }) as TaskCalls["wait"],
       waitMany: waitForTasks.bind(undefined, channel) as TaskCalls["waitMany"],
     },
     workers: {

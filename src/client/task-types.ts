@@ -75,7 +75,7 @@ export type WithProof<Task, Proof> = unknown extends Proof
   ? Task
   : Task &
       (
-        | { status: "completed"; proof: Proof }
+        | { status: "completed"; proof: Proof; public_inputs: string[] }
         | { status: Exclude<TaskStatus, "completed"> | "not-found"; proof?: undefined }
       );
 

@@ -11,7 +11,10 @@ export function decimalBelow(bound: bigint, limit: string) {
   // `abort` keeps refinements of the whole object from running with invalid numbers.
   const problem = { error: must, abort: true };
   return z
-    .string({ error: must })
+    .string({
+      error: ({ input }) =>
+        typeof input === "number" ? "must be a decimal string, not a number; put it in quotes" : must,
+    })
     .regex(new RegExp(`^(?:0|[1-9][0-9]{0,${digits - 1}})$`), problem)
     .refine((text) => parseDecimal(text, bound) !== undefined, problem)
     .meta({ description: `A decimal number below ${limit}, without leading zeros.` });

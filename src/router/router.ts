@@ -54,14 +54,19 @@ function matching(method: string, path: string): Match | undefined {
   return undefined;
 }
 
+function adviceForPath(pathname: string, path: string): string {
+  // Clients append the route to their address, which people often copy from the browser.
+  const page = /^\/(dashboard|docs)(?=\/api\/v1\/)/.exec(path)?.[0];
+  if (page !== undefined) return `; remove ${page} from the cluster's address`;
+  const meant = similarPath(path, ordered);
+  return meant === undefined ? "" : `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
+}
+
 /** 405 if the path has routes for other methods, and 404 otherwise. */
 function noRoute(given: string, pathname: string, path: string): Problem {
   const methods = new Set(table.flatMap(({ method, pattern }) => (pattern.test(path) ? [method] : [])));
   if (methods.size === 0) {
-    const meant = similarPath(path, ordered);
-    const suggestion =
-      meant === undefined ? "" : `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
-    return problem("not-found", `there is no route ${pathname}${suggestion}`, {
+    return problem("not-found", `there is no route ${pathname}${adviceForPath(pathname, path)}`, {
       http_hint: "GET /openapi.json lists all routes",
     });
   }

@@ -46,6 +46,11 @@ export async function withSimilarCircuit(
   circuit = params.circuit,
 ): Promise<Problem> {
   if (failure.code !== "circuit-unknown" || circuit === undefined) return failure;
+  if (circuit === "[object Object]")
+    return {
+      ...failure,
+      detail: "the circuit is a JavaScript object instead of a name; pass the name as the first argument",
+    };
   const page = await cluster.read({ type: "circuits", limit: LIST_LIMIT_MAX }, "stale");
   const registered = page.ok ? page.value.result.items.filter(({ retired }) => !retired) : [];
   const names = [...registered.map(({ name }) => name), ...circuitsOf(configuration).keys()];

@@ -2,7 +2,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { submit } from "../../cli/commands/submit.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
 
@@ -25,7 +26,7 @@ test.each([
   ["submit merkel {}", 1, /^There is no circuit .*did you mean merkle\? Run `.* circuits`/i],
   ["submit merkle input.json", 2, /^input\.json .* @input\.json/],
   ["submit merkle @missing.json", 1, /^missing\.json doesn't exist\.$/],
-  ["submit merkle {salt:hunter2}", 2, /single quotes/],
+  ["submit merkle {salt:hunter2}", 2, /need double quotes.*single quotes/],
   ["submit merkle {salt: hunter2}", 2, /single quotes/],
   ["submit merkle --file input.json", 2, /NAME=PATH/],
   ["submit merkle --each missing --no-wait", 1, /^missing doesn't exist\.\nNothing was submitted/],
@@ -66,4 +67,14 @@ test("https for an HTTP cluster suggests http", async () => {
 
 test.each(["tasks", "workers", "circuits"])("%s list prints the list", async (command) => {
   expect(await run(`${command} list`)).toEqual(await run(command));
+});
+
+test("a wrong argument for --out is reported before the proof is ready", async () => {
+  const warn = vi.spyOn(console, "error").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const target = { url: cluster.url, state: directory, replicas: undefined, json: true };
+  const task = { ...target, circuit: "merkle", input: '{"leaves":["1"]}', wait: true, timeout_ms: 100 };
+  for (const out of [directory, join(directory, "token")])
+    await expect(submit({ ...task, out })).rejects.toThrow("still pending");
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("token is a file")]]);
 });

@@ -61,6 +61,7 @@ test("a completed task has a proof of the given type", async () => {
   const { tasks } = await connect({ status: "completed", proof });
   const task = await tasks.wait<Groth16Proof>("t");
   expect(task.status === "completed" && task.proof.pi_a).toEqual(proof.pi_a);
+  if (task.status === "completed") expectTypeOf(task.public_inputs).not.toBeNullable();
   expectTypeOf((await tasks.get<PlonkProof>("t")).proof?.eval_a).toEqualTypeOf<string | undefined>();
 });
 

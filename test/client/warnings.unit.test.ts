@@ -24,3 +24,10 @@ test("passes every warning to onWarning instead of logging it", async () => {
   expect(await loggedFor(["prio"], { onWarning })).toEqual([]);
   expect(onWarning.mock.calls).toEqual([["prio"], ["prio"]]);
 });
+
+test("warns of a wrong argument name for a wait's timeout", async () => {
+  const onWarning = vi.fn();
+  const { url } = await scriptedServer(answering(200, { task_id: "t", status: "completed" }));
+  await createClient({ url, onWarning }).tasks.wait("t", { timeout: 1, timeout_ms: 9_000 } as object);
+  expect(onWarning.mock.calls).toEqual([["timeout was ignored; use timeout_ms"]]);
+});

@@ -329,4 +329,12 @@ help = pydoc.render_doc(troika)
 print(help.count("\\n") < 100, [name for name in dir(troika) if name[0] != "_" and name not in help])`);
     expect(printed).toBe("[]\nTrue []\n");
   });
+
+  test.each([
+    ['submit({"a": 1})', "must be the circuit's name"],
+    ['batch("idle", {"a": 1})', "takes a list of inputs"],
+    ['task("t").proof', "the result that wait() returns"],
+  ])("explains the wrong argument or attribute in %s", async (call, fact) => {
+    await expect(python(`client.${call}`)).rejects.toThrow(fact);
+  });
 });

@@ -111,6 +111,30 @@ test.each([
   );
 });
 
+const submit = (body: object, circuit = "preimage") => client.tasks.submit(circuit, body);
+
+test.each<[string, () => Promise<unknown>]>([
+  ["pass the name as the first argument", () => submit({}, { circuit: "preimage" } as never)],
+  ["parse it first", () => submit({ input: '{"preimage":["1","2"]}' })],
+  ['wrapped in "input" twice', () => submit({ input: { input: { preimage: ["1", "2"] } } })],
+  ["not a number", () => submit({ input: { preimage: [2 ** 70, "1"] } })],
+  ["upload the file first", () => submit({ files: { witness: "witness.wtns" } }, "solvent")],
+  ["but is undefined; await", () => client.tasks.wait(undefined as never)],
+  ["pass the task_id field", () => client.tasks.get({} as never)],
+  ['like [{"circuit"', () => client.tasks.batch("preimage" as never)],
+  ["remove /dashboard", () => createClient({ url: `${cluster.url}/dashboard`, token: "ops" }).tasks.list()],
+  ["createClient({ url })", async () => createClient(cluster.url as never)],
+  [
+    "doesn't use HTTPS",
+    () =>
+      createClient({ url: cluster.url.replace("http", "https"), retry_for_ms: Infinity }).tasks.list({
+        signal: AbortSignal.timeout(10_000),
+      }),
+  ],
+])("a wrong argument in JavaScript is explained: %s", async (fact, call) => {
+  await expect(call()).rejects.toThrow(fact);
+});
+
 async function withWorker(run: () => Promise<void>): Promise<void> {
   const circuits = [await client.circuits.get("merkle")];
   await client.workers.register({ worker_id: "w", boot_id: "b", max_concurrent_tasks: 4, circuits });

@@ -108,7 +108,7 @@ test("tasks of an old wasm with a new zkey fail as wasm-mismatch, even when seal
   for (const task of await Promise.all(bodies.map((body) => finished("stale", body))))
     expect(task).toMatchObject({
       status: "failed",
-      error: expect.stringMatching(/^wasm-mismatch: .*don't match/),
+      error: expect.stringMatching(/^wasm-mismatch: .*don't match.*--watch/),
     });
   const { output } = await troika("workers");
   expect(output).toContain("because of a circuit's files");

@@ -119,7 +119,7 @@ export function diagnosingProver(
       : "Other inputs work, so either they come from slightly different builds, or this input violates a constraint that the wasm doesn't check.";
     throw new ProverError(
       "wasm-mismatch",
-      `${files} don't match. ${cause} Rebuild both, and register them under a new name with --try input.json.`,
+      `${files} don't match. ${cause} Rebuild both. Unless troika start --watch reloads them, register them under a new name with --try input.json.`,
     );
   }
 

@@ -14,7 +14,7 @@ const REASONS = {
   "wrong-registration":
     "The circuit's public inputs were registered in a different order from the one that its calculator uses.",
   "wasm-mismatch":
-    "The circuit's wasm and zkey don't match. Rebuild both, and register them under a new name with --try input.json.",
+    "The circuit's wasm and zkey don't match. Rebuild both. Unless troika start --watch reloads them, register them under a new name with --try input.json.",
   "result-to-missing": "The result of an external circuit is sealed too, so the envelope needs result_to.",
 } as const satisfies Partial<Record<ProverErrorCode, string>>;
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ._addresses import Address
-from ._base import BaseClient, BaseEnded, BaseResult, BaseWaits, all_accepted
+from ._base import BaseClient, BaseEnded, BaseResult, BaseTask, BaseWaits, all_accepted
 from ._channel import SLOW_ROUTE_S
 from ._errors import Error
 from ._exchange import Http
@@ -46,7 +46,7 @@ class AsyncResult(BaseResult):
 
 
 @dataclass(frozen=True)
-class AsyncTask:
+class AsyncTask(BaseTask):
     """A task in the cluster. It goes on without this program, and `AsyncClient.task(id)` finds it again.
 
     `existed` is true if the submission that returned it has found a task with the same content.

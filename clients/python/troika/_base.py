@@ -113,6 +113,19 @@ def all_accepted(results: Sequence[Accepted | Error], task_of: Callable[[Accepte
     return tasks
 
 
+class BaseTask:
+    # Type checkers would accept every attribute if they saw this method.
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> Any:
+            message = f"{type(self).__name__!r} object has no attribute {name!r}"
+            if name in ("proof", "public_inputs", "public_values", "calldata", "read", "save"):
+                message += "; it belongs to the result that wait() returns"
+            elif name in ("status", "error", "progress"):
+                message += "; it is in the dict that get() returns"
+            raise AttributeError(message)
+
+
 class BaseResult:
     task: Mapping[str, Any]
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ._addresses import Address
-from ._base import BaseClient, BaseEnded, BaseResult, BaseWaits, all_accepted
+from ._base import BaseClient, BaseEnded, BaseResult, BaseTask, BaseWaits, all_accepted
 from ._channel import SLOW_ROUTE_S
 from ._exchange import Http
 from ._many import ManyWaits
@@ -44,7 +44,7 @@ class Result(BaseResult):
 
 
 @dataclass(frozen=True)
-class Task:
+class Task(BaseTask):
     """A task in the cluster. It goes on without this program, and `Client.task(id)` finds it again.
 
     `existed` is true if the submission that returned it has found a task with the same content.

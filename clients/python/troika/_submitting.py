@@ -36,6 +36,7 @@ class Submitter:
         self._channel, self._files = channel, files
 
     async def submit(self, circuit: str, input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> Accepted:
+        _check_circuit(circuit)
         path = f"/api/v1/tasks/{segment_of(circuit)}/strict"
         (prepared,) = await self._prepare([fields_of(input, options)])
         try:
@@ -47,6 +48,9 @@ class Submitter:
     async def batch(
         self, circuit: str, inputs: Iterable[Mapping[str, Any] | Request], options: Mapping[str, Any]
     ) -> list[Accepted | Error]:
+        _check_circuit(circuit)
+        if inputs and isinstance(inputs, Mapping | str):
+            raise TypeError(f"batch takes a list of inputs, not a {type(inputs).__name__}; for one input, use submit")
         requests = [item if isinstance(item, Request) else Request(item) for item in inputs]
         items = await self._prepare(
             [{"circuit": circuit, **fields_of(each.input, {**options, **each.options})} for each in requests]
@@ -138,6 +142,11 @@ class Submitter:
             if EXTENSION.fullmatch(extension):
                 references[name]["extension"] = extension
         return references
+
+
+def _check_circuit(circuit: object) -> None:
+    if isinstance(circuit, Mapping | list):
+        raise TypeError(f"the first argument must be the circuit's name, not a {type(circuit).__name__}")
 
 
 def _accepted(answer: Mapping[str, Any]) -> Accepted:

@@ -140,6 +140,18 @@ function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolea
   return invalid([{ pointer: isNested ? "" : "/input", detail }]);
 }
 
+/** Explains an `input` that hides all of a built-in circuit's fields, which would otherwise be reported as missing. */
+function hiddenInputProblem(circuit: TaskCircuit, value: unknown): Problem | undefined {
+  if (circuit.registered || !isObject(value)) return undefined;
+  const isText = typeof value.input === "string";
+  if (!isText && !isWrapped(circuit, value.input)) return undefined;
+  if (ownFields(circuit).some((name) => Object.hasOwn(value, name))) return undefined;
+  const detail = isText
+    ? "input must be an object, not a string; if it is JSON text, parse it first"
+    : `the circuit's inputs are wrapped in "input" twice; remove one wrapper`;
+  return invalid([{ pointer: "/input", detail }]);
+}
+
 function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefined {
   if (deadline === undefined || Date.now() + delay_ms < deadline) return undefined;
   const detail =
@@ -177,6 +189,7 @@ function validTask(
   const value = withoutEmptyFields(circuit, submitted.value);
   const problem =
     sealingProblem(circuit, value) ??
+    hiddenInputProblem(circuit, value) ??
     warnings.checkFields(value, schemas, path) ??
     misplacedProblem(circuit, value, nested !== undefined) ??
     (nested && warnings.checkFields(nested.input, [circuit.input], [...path, "input"]));
