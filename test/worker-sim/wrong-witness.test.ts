@@ -11,6 +11,7 @@ import { encryptStream, newIdentity } from "../../src/client/age.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
 import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
 import { readProvingKey, readWitness, WITNESS_HEAD_BYTES } from "../../worker-sim/prover/binary-files.ts";
+import type { LoadedKey } from "../../worker-sim/prover/built-in/protocols.ts";
 import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
 import { violatedGates } from "../../worker-sim/prover/plonk/gates.ts";
 import { createProver } from "../../worker-sim/prover/prover.ts";
@@ -18,6 +19,7 @@ import type { ProofJob } from "../../worker-sim/prover/witness.ts";
 import { CIRCUITS, type CircuitName, circuitFiles, SCHEMES } from "../circuits/index.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
 import { changeOrders, corruptProofs, withFlippedBit } from "./faulty-machine.ts";
+import { changedKey } from "./groth16/changed-keys.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "troika wrong witness "));
 const server = await startFileServer();
@@ -237,3 +239,23 @@ test.each(["mul2", "nopub"] as const)(
     expect(snarkjs.runs).toBe(0);
   },
 );
+
+test("a damaged key that stays loaded after its file was replaced isn't mistaken for a mismatch", async () => {
+  const files = circuitFiles("nopub");
+  const artifacts = { wasm: served(readFileSync(files.wasm)), zkey: served(readFileSync(files.zkey)) };
+  prover.add({ source: "registered", name: "busy", vk_hash: "", system: "groth16", signals: [], artifacts });
+  // This changes the first coefficient, so the key still loads.
+  const damaged = changedKey(files.zkey, (section) => section("terms").fill(1, 16, 20));
+  overwrite(await cache.take(artifacts.zkey), readFileSync(damaged));
+  // A busy pool can't unload the key, because other proofs are always using it.
+  let key: LoadedKey | undefined;
+  changeOrders((order) => {
+    if (order.circuit !== "busy" || order.built_in === undefined) return order;
+    key ??= order.built_in.key;
+    return { ...order, built_in: { ...order.built_in, key } };
+  });
+  const job = { circuit: "busy", task_id: randomUUID(), input: CIRCUITS.nopub.input };
+  await expect(prover.prove(job)).rejects.toMatchObject({ code: "key-mismatch", retryable: true });
+  await expect(prover.prove(job)).resolves.toHaveProperty("proof");
+  expect(rejections).toEqual([]);
+});

@@ -38,6 +38,8 @@ export function diagnosingProver(
    * still tried, and a pair that has ever produced a valid proof always gets the full diagnosis.
    */
   const pairs = new Map<string, "proved" | "mismatched">();
+  /** The paths of the keys that were once damaged. Such a copy stays loaded for as long as other proofs use it. */
+  const suspectKeys = new Set<string>();
 
   /** Whether this machine can prove a witness that is known to be right. The circuit is tiny, so it needs no memory reservation. */
   async function passesSelfTest(signal: AbortSignal): Promise<boolean> {
@@ -55,6 +57,7 @@ export function diagnosingProver(
     const witness = order.task_files?.witness;
     const sha256Of = async (path: string) => (await hashOf(path, signal)).digest("hex");
     if ((await sha256Of(zkey)) !== zkeySha256) {
+      suspectKeys.add(zkey);
       forget(zkey);
       throw await damagedCopy(zkey, `the proving key of ${order.circuit}`);
     }
@@ -82,14 +85,26 @@ export function diagnosingProver(
     return fingerprint;
   }
 
+  function proveOrFingerprint(
+    { order, signal, beforeSnarkjs }: Attempt,
+    isMismatched = false,
+  ): Promise<ThreadResult> {
+    const isSuspect = suspectKeys.has(zkeyOf(order));
+    const job = {
+      ...order,
+      diagnose: true,
+      is_key_suspect: isSuspect,
+      is_mismatched: isMismatched && !isSuspect,
+    };
+    return run(job, signal, beforeSnarkjs);
+  }
+
   async function proveFromWitness(attempt: Attempt): Promise<ThreadResult> {
-    const { job, order, signal, beforeSnarkjs } = attempt;
-    const result = await run({ ...order, diagnose: true }, signal, beforeSnarkjs).catch(
-      async (error: unknown) => {
-        if (error instanceof ProverError && !error.retryable) await assertIntact(attempt);
-        throw error;
-      },
-    );
+    const { job, signal } = attempt;
+    const result = await proveOrFingerprint(attempt).catch(async (error: unknown) => {
+      if (error instanceof ProverError && !error.retryable) await assertIntact(attempt);
+      throw error;
+    });
     if (result.type !== "unproved") return result;
     const fingerprint = await ruleOutMachine(attempt, result.fingerprint);
     const verdict = `the task's witness does not satisfy the proving key of ${job.circuit}`;
@@ -101,10 +116,10 @@ export function diagnosingProver(
   }
 
   async function proveFromWasm(attempt: Attempt): Promise<ThreadResult> {
-    const { job, order, signal, beforeSnarkjs } = attempt;
+    const { job, order, signal } = attempt;
     const pair = `${order.wasm_sha256} ${attempt.zkeySha256}`;
     const isKnown = () => pairs.get(pair) === "mismatched";
-    const result = await run({ ...order, diagnose: true, is_mismatched: isKnown() }, signal, beforeSnarkjs);
+    const result = await proveOrFingerprint(attempt, isKnown());
     if (result.type !== "unproved") {
       pairs.set(pair, "proved");
       return result;

@@ -130,8 +130,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     if (confirmed.size > CONFIRMED_MAX) confirmed.delete(oldest);
   }
 
-  function isDiagnosed({ task_id }: ThreadJob, { fingerprint }: Unproved): boolean {
-    return fingerprint !== undefined && diagnosed.get(task_id) === fingerprint;
+  function isDiagnosed({ task_id, is_key_suspect }: ThreadJob, { fingerprint }: Unproved): boolean {
+    return !is_key_suspect && fingerprint !== undefined && diagnosed.get(task_id) === fingerprint;
   }
 
   /** Combines two tries at a proof. If both have failed, the result keeps the fingerprint only if they agree on it. */

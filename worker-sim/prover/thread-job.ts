@@ -59,6 +59,8 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly diagnose?: boolean;
   /** The wasm and the zkey are known not to match, so a diagnosis doesn't need snarkjs. */
   readonly is_mismatched?: boolean;
+  /** The loaded key may come from a damaged file, so every diagnosis needs snarkjs, which reads the current one. */
+  readonly is_key_suspect?: boolean;
 }
 
 export interface ThreadOrder extends ThreadJob {
