@@ -88,7 +88,9 @@ export async function requireAcceptedCertificate(
   const current = running?.certificate;
   // A restart does no harm if the host is down, or already uses this certificate.
   if (current === undefined || running?.shows(certificate)) return;
-  const dropped = advertisedUrls(settings).filter((url) => coversUrl(current, url) && !coversUrl(certificate, url));
+  const dropped = advertisedUrls(settings).filter(
+    (url) => coversUrl(current, url) && !coversUrl(certificate, url),
+  );
   const identities = await Promise.all(dropped.map(identityAt));
   // This host doesn't need a name at which another host responds.
   const needed = dropped.filter((_, at) => (identities[at]?.host ?? settings.replica) === settings.replica);
@@ -98,5 +100,7 @@ export async function requireAcceptedCertificate(
   const reason = invalid
     ? `${invalid}, so clients would reject it. Replace it`
     : `doesn't cover ${names}, so clients could no longer connect there. Use a certificate that covers every --public-name, with one name for each host`;
-  throw new Problem(`${join(paths.host, "tls/public.pem")} ${reason}, or add --force to use it anyway. Nothing was changed.`);
+  throw new Problem(
+    `${join(paths.host, "tls/public.pem")} ${reason}, or add --force to use it anyway. Nothing was changed.`,
+  );
 }

@@ -38,9 +38,14 @@ export function requireOtherBucket(rehearsal: InstallRecord["rehearsal"], variab
 }
 
 /** With one of production's names, a rehearsal would direct its own clients and pools to production. */
-export function requireOtherNames({ publicName = [] }: InstallOptions, productionUrls: readonly string[] = []): void {
+export function requireOtherNames(
+  { publicName = [] }: InstallOptions,
+  productionUrls: readonly string[] = [],
+): void {
   const taken = productionUrls.map((url) => new URL(url).hostname);
   const shared = publicName.find((name) => name !== "localhost" && taken.includes(urlHost(name)));
   if (shared !== undefined)
-    throw new UsageProblem(`${shared} is one of production's names. Give the rehearsal a --public-name of its own.`);
+    throw new UsageProblem(
+      `${shared} is one of production's names. Give the rehearsal a --public-name of its own.`,
+    );
 }

@@ -42,7 +42,12 @@ async function rewrite(
 }
 
 /** Any hosts that an interrupted run left in root's directory were never in use, so they can be replaced. */
-export function createCluster(paths: Paths, cluster: NewCluster, isRehearsal: boolean, authority: Texts = {}): Promise<void> {
+export function createCluster(
+  paths: Paths,
+  cluster: NewCluster,
+  isRehearsal: boolean,
+  authority: Texts = {},
+): Promise<void> {
   const settings = {
     cluster_id: `${isRehearsal ? REHEARSAL_PREFIX : "troika-"}${randomBytes(4).toString("hex")}`,
     // The host must reach itself, wherever its public name points.

@@ -184,7 +184,9 @@ test(
       [spare, {}],
     ] as const) {
       await expect(install(machine, { ...options, backupTo: disk })).rejects.toThrow("can't use --backup-to");
-      await expect(install(machine, { ...options, publicName: ["127.0.0.1"] })).rejects.toThrow("production's names");
+      await expect(install(machine, { ...options, publicName: ["127.0.0.1"] })).rejects.toThrow(
+        "production's names",
+      );
       await expect(install(machine, { ...options, variables })).rejects.toThrow("production's bucket");
       await expect(install(machine, { ...rehearsal, reuseBucket: true })).rejects.toThrow(
         "can't use --reuse-bucket",
@@ -194,7 +196,9 @@ test(
     await expect(sudo(spare, "backup", disk)).rejects.toThrow("is a rehearsal");
     // Production's tokens work at the rehearsal too, from any machine.
     const env = { ...credentialVariables(production.paths.job), TROIKA_URL: read(spare.paths.admin, "url") };
-    await expect(promisify(execFile)(process.execPath, [...LAUNCHER, "backup", disk], { env })).rejects.toThrow("is a rehearsal");
+    await expect(
+      promisify(execFile)(process.execPath, [...LAUNCHER, "backup", disk], { env }),
+    ).rejects.toThrow("is a rehearsal");
     expect(contentsOf(disk)).toEqual(before);
   },
 );

@@ -25,6 +25,7 @@ export const SLOWEST: readonly string[] = [
   "test/fleet/machine-faults.system.test.ts",
   "test/fleet-simulation/incidents.long.test.ts",
   "test/install/server.system.test.ts",
+  "test/install/certificates.system.test.ts",
   "test/hosts/failover.test.ts",
   "test/backup/generations.test.ts",
   "test/backup/integrity.test.ts",
