@@ -181,9 +181,9 @@ export async function createPoolProgram(): Promise<Command> {
 export async function createProgram(only = ""): Promise<Command> {
   const program = emptyProgram("troika")
     .description("A highly available job queue for zero-knowledge proofs")
-    .helpCommand("help [command]", "show the help of a command")
+    .helpCommand("help [command]", "show help for a command")
     .configureHelp({ subcommandTerm: (command) => command.name() })
-    .addHelpText("after", `\nThe manual begins at ${join(INSTALLATION, "docs/README.md")}`)
+    .addHelpText("after", `\nDocumentation: ${join(INSTALLATION, "docs/README.md")}`)
     .enablePositionalOptions();
   const known = Object.values(COMMANDS).some((group) => Object.hasOwn(group, only));
   for (const [heading, group] of Object.entries(COMMANDS)) {

@@ -16,7 +16,7 @@ function assertVerifiable(protocol: Protocol, entry: string | undefined): void {
   const { version } = JSON.parse(readFileSync(manifest, "utf8"));
   if (/^0\.[0-6]\./.test(version))
     throw new Error(
-      `Nothing was sent: the cluster makes ${protocol.toUpperCase()} proofs in the format of snarkjs 0.7, which this program's snarkjs ${version} (${entry}) can't verify. Upgrade snarkjs, and regenerate the keys and any verifier contract with it.`,
+      `Nothing was sent: the cluster generates ${protocol.toUpperCase()} proofs in the format of snarkjs 0.7, which this program's snarkjs ${version} (${entry}) can't verify. Upgrade snarkjs, and regenerate the keys and any verifier contract with it.`,
     );
 }
 

@@ -62,7 +62,7 @@ function warnIfUnused(hasHookedChild: () => boolean): void {
   warnOnce(
     findings,
     "unused",
-    `${process.argv[1] ?? "This program"} has not loaded snarkjs through the hook so far. If it has made proofs, they ran on this machine. See "Runners and bundlers" in docs/reference/snarkjs.md.`,
+    `${process.argv[1] ?? "This program"} has not loaded snarkjs through the hook so far. If it has generated any proofs, they ran on this machine. See "Runners and bundlers" in docs/reference/snarkjs.md.`,
   );
 }
 if (isMainThread) {

@@ -327,7 +327,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     report(began_ms ?? performance.now() - proved.duration_ms, proved.measured);
     const refusal = await refusalOf?.(proved);
     if (refusal !== undefined) throw new Problem(`The cluster would reject the proof: ${refusal}.`);
-    const checked = command?.check === undefined ? "Nothing has verified it" : "It has passed its check";
+    const checked = command?.check === undefined ? "It hasn't been verified" : "It passed the check command";
     console.log(refusalOf ? "The proof is valid." : `The result is ${proved.output}. ${checked}.`);
   } catch (error) {
     interrupted.signal.throwIfAborted();

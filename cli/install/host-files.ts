@@ -65,7 +65,7 @@ export function publicCertificate({ tls }: HostFiles): string | undefined {
 
 /** An invited host must never bootstrap a cluster, even if all others have lost their storage too. */
 export function forbidFounding(directory: string): Promise<void> {
-  const content = "This host has joined its cluster by an invitation, so it never founds one.\n";
+  const content = "This host joined its cluster by invitation, so it never bootstraps a new one.\n";
   return asOwnerOf(directory, () => writePrivate(join(directory, "joined"), { [INVITED_MARKER]: content }));
 }
 

@@ -57,7 +57,7 @@ async function partnerAmong(link: ClusterLink, learners: readonly Member[]): Pro
   const [silent] = learners;
   if (silent === undefined) return undefined;
   throw new Problem(
-    `This host remains a learner, because ${silent.node_id} does not respond at ${silent.address}, and a cluster of two voters would stop if either failed. Start that host or invite it again, and rerun the command.`,
+    `This host remains a learner, because ${silent.node_id} is not responding at ${silent.address}, and a cluster of two voters would stop if either failed. Start that host or invite it again, and rerun the command.`,
   );
 }
 

@@ -35,7 +35,7 @@ export async function servingOldHosts(token_file: string | undefined): Promise<r
     if (old.founding_id !== undefined) return (other.founding_id ?? old.founding_id) === old.founding_id;
     if (own !== undefined) return true;
     throw new Problem(
-      `This host does not respond, so it is unknown whether ${old.urls[at]} belongs to the cluster that the restore replaced. Check \`systemctl status troika\`.`,
+      `This host is not responding, so it is unknown whether ${old.urls[at]} belongs to the cluster that the restore replaced. Check \`systemctl status troika\`.`,
     );
   });
 }

@@ -68,7 +68,8 @@ export function groth16Circuit<Input extends CanonicalInput>(own: Groth16Circuit
 /** The last public signal of most circuits. */
 export const contextSignal: Signal = {
   name: "context",
-  meaning: "248 bits of a hash of circuit, verifying key and task id. It binds the proof to this task.",
+  meaning:
+    "248 bits of a hash of the circuit, the verifying key and the task ID. It binds the proof to this task.",
 };
 
 export function decimals(signals: readonly bigint[]): readonly string[] {

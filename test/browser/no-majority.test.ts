@@ -31,7 +31,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a majorit
     const { page } = seen;
     await page.goto("/dashboard");
     await page.getByRole("heading", { name: "No quorum" }).waitFor();
-    await page.getByText("1 of 3 replicas respond").first().waitFor();
+    await page.getByText("1 of 3 replicas are responding").first().waitFor();
     const { applied_index = 0 } = (await cluster.json<Overview>("/api/v1/overview")).body;
     await page
       .getByText(`shows what coordinator-2 knows, up to log entry ${applied_index.toLocaleString("en")}`)
@@ -61,6 +61,6 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a majorit
   test("with all replicas stopped there is still a page", async () => {
     for (const replica of ["coordinator-1", "coordinator-2"]) await stage.cluster.fault(replica, "stop");
     await seen.page.reload();
-    await seen.page.getByText("0 of 3 replicas respond").first().waitFor();
+    await seen.page.getByText("0 of 3 replicas are responding").first().waitFor();
   });
 });

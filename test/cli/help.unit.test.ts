@@ -31,7 +31,7 @@ test.each(Object.keys(EXAMPLES))("the help of %s ends with examples that it acce
 
 test("the top page names the manual, and says that circuits are registered", async () => {
   const help = await outcomeOf("--help");
-  expect(existsSync(/The manual begins at (.*)/.exec(help)?.[1] ?? "")).toBe(true);
+  expect(existsSync(/Documentation: (.*)/.exec(help)?.[1] ?? "")).toBe(true);
   expect(help).toMatch(/^ +circuits .*register/m);
 });
 

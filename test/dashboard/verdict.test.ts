@@ -108,7 +108,7 @@ test("too few replicas answer: no majority at once, and how many are missing", (
     mood: "bad",
     headline: "No quorum",
     detail:
-      "1 of 3 replicas respond, so there is no leader. Nothing is lost, but nothing can be written until 1 more replica responds. This page shows what coordinator-1 knows, up to log entry 100.",
+      "1 of 3 replicas are responding, so there is no leader. Nothing is lost, but nothing can be written until 1 more replica responds. This page shows what coordinator-1 knows, up to log entry 100.",
   });
   const all = [absent(1, "replica-stopped"), ...stopped];
   expect(verdict({ ...noLeader, quorum: undefined, replicas: all } as Partial<Overview>).detail).toContain(
@@ -126,7 +126,7 @@ test("the leader of an idle cluster is no majority when the others have stopped 
   expect(canWrite(seen)).toBe(false);
   expect(verdictOf({ overview: seen, at: AT }, { failure: undefined, leaderless_ms: 0 })).toMatchObject({
     headline: "No quorum",
-    detail: expect.stringContaining("1 of 3 replicas respond, so there is no leader."),
+    detail: expect.stringContaining("1 of 3 replicas are responding, so there is no leader."),
   });
   expect(canWrite(overviewOf())).toBe(true);
 });

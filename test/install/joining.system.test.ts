@@ -220,7 +220,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     await step("the third host brings both in, but never itself alone", async () => {
       const directory = await invite(second, THREE, 3, third);
       await second.stop(UNIT);
-      await expect(install(third, { directory })).rejects.toThrow(`${TWO} does not respond`);
+      await expect(install(third, { directory })).rejects.toThrow(`${TWO} is not responding`);
       expect((await clientAt(first).cluster.get()).voters).toBe(1);
       // `token --file` advises such a copy, which must not keep a token alive beyond its host.
       writeFileSync(second.paths.variables, read(third.paths.variables));

@@ -101,6 +101,7 @@ test("the unit that it brings starts it", async () => {
 test("--try runs an entry", async () => {
   const line = `${POOL} --url ${cluster.url} --provers-file provers.json --try copy '{"block":8}'`;
   const [, result = ""] =
-    /The result is (.+)\. Nothing/.exec(await machine.run(line, { TMPDIR: machine.path })) ?? [];
+    /The result is (.+)\. It hasn't been verified/.exec(await machine.run(line, { TMPDIR: machine.path })) ??
+    [];
   expect(readFileSync(result, "utf8")).toBe('{"block":8}');
 });

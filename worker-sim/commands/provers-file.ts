@@ -57,7 +57,7 @@ const command = z
       .describe("Keeps the program running, and sends it this line on stdin for each proof."),
     check: commandLine
       .optional()
-      .describe("Like `run`. A result is delivered only if this ends with exit code 0."),
+      .describe("Like `run`. A result is delivered only if this command exits with code 0."),
     done: z.string().min(1).optional().describe("With `job`: the end of the line that follows a proof."),
     load_s: z
       .number()
@@ -65,7 +65,7 @@ const command = z
       .max(3_600)
       .optional()
       .describe("With `job`: extra time for a program's first job. Defaults to 600."),
-    empty_output: z.boolean().optional().describe("An external result may have 0 bytes."),
+    empty_output: z.boolean().optional().describe("Allows an external circuit's result to be empty."),
     slots: z.int().min(1).max(256).optional().describe("The number of concurrent proofs. Defaults to 1."),
     gpus: z
       .union([z.literal("visible"), z.array(device).min(1).max(64)], {

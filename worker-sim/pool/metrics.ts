@@ -114,7 +114,7 @@ export async function serveMetrics(
       );
     else if (path !== "/readyz") response.writeHead(404).end();
     else if (isReady()) response.end("ready\n");
-    else response.writeHead(503).end("the cluster has accepted none of this pool's circuits: see its log\n");
+    else response.writeHead(503).end("the cluster didn't accept any of this pool's circuits: see its log\n");
   });
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);

@@ -54,7 +54,7 @@ export function divideAddresses(threads: number, cores: number): AddressBudget |
     const gb = (bytes: number) => `${(bytes / 1e9).toFixed(1)} GB`;
     const needed = fixed + (memories * WASM_BYTES_MIN) / (1 - DATA_SHARE);
     throw new UsageProblem(
-      `The virtual memory of this process is limited to ${gb(ADDRESS_LIMIT)} (ulimit -v), but the pool needs at least ${gb(needed)} with CONCURRENCY=${threads} and PROOF_CORES=${cores}. Raise the limit, or lower these settings.`,
+      `This process's virtual memory is limited to ${gb(ADDRESS_LIMIT)} (ulimit -v), but the pool needs at least ${gb(needed)} with CONCURRENCY=${threads} and PROOF_CORES=${cores}. Raise the limit, or lower these settings.`,
     );
   }
   setFlagsFromString(`--wasm-max-mem-pages=${Math.floor(wasm_bytes / PAGE_BYTES)}`);

@@ -18,7 +18,7 @@ export async function externalResult(output: string, may_be_empty: boolean): Pro
   if (!found?.isFile() && !found?.isDirectory())
     throw noResult("wrote no regular file or directory to {output}");
   if ((found.isFile() ? found.size : await bytesIn(output)) === 0 && !may_be_empty)
-    throw noResult('wrote 0 bytes to {output}. If that is a result, set "empty_output" to true');
+    throw noResult('wrote 0 bytes to {output}. If an empty result is valid, set "empty_output" to true');
   return { proof: {}, public_inputs: [], output };
 }
 

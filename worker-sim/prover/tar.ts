@@ -66,7 +66,7 @@ export async function tarOf(folder: string): Promise<Archive> {
         bytes.set(chunk, at + done - start);
         done += chunk.length;
       }
-      if (done < to) throw new Error(`${content} has become shorter while it was read`);
+      if (done < to) throw new Error(`${content} was truncated while it was being read`);
     }
     return bytes.buffer;
   }

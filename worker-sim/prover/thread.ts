@@ -123,7 +123,7 @@ async function proveWithSnarkjs(
     if (await violatedGates(zkeyOf(order), header, witness)) throw unsatisfiedKeyError(circuit);
     throw new ProverError(
       "prover-crashed",
-      `the witness satisfies the gates of ${circuit}, but the built-in prover found no valid proof. The prover has a fault on this machine, or the key is damaged`,
+      `the witness satisfies the gates of ${circuit}, but the built-in prover found no valid proof. Either the prover is malfunctioning on this machine, or the key is damaged`,
     );
   }
   const snarkjs = await loadSnarkjs();
@@ -153,5 +153,5 @@ function assertFits({ circuit, task_files }: ThreadOrder, header: ProvingKey, wi
   const reason = misfit(witness, header);
   if (reason === undefined) return;
   const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
-  throw new ProverError(code, `the witness does not fit the proving key of ${circuit}: ${reason}`);
+  throw new ProverError(code, `the witness does not match the proving key of ${circuit}: ${reason}`);
 }

@@ -53,7 +53,7 @@ export class Reader {
   sized(): Buffer {
     const length = this.number();
     this.at += length;
-    if (!(this.at <= this.bytes.length)) throw new RangeError("the module is cut off");
+    if (!(this.at <= this.bytes.length)) throw new RangeError("the module is truncated");
     return this.bytes.subarray(this.at - length, this.at);
   }
 }

@@ -112,7 +112,7 @@ function hidesFiles(pid: number): Promise<boolean> {
 function unfinished(): ProverError {
   return new ProverError(
     "no-proof",
-    'The prover seemed done, but one of its processes was still writing the result, or had it open. Close the result, and wait for that process. For a command, "grace_s" says how long the pool waits.',
+    'The prover appeared to finish, but one of its processes was still writing the result, or had it open. Close the result, and wait for that process. For a command, "grace_s" sets how long the pool waits.',
   );
 }
 

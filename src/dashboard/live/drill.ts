@@ -115,7 +115,7 @@ export async function startDrill(kind: Drill["kind"]): Promise<void> {
     .catch(() => overview.peek());
   const leader = seen?.leader;
   if (seen === undefined || leader === undefined) return;
-  const what = kind === "stop" ? `Stop ${leader}` : `Transfer the leadership of ${leader}`;
+  const what = kind === "stop" ? `Stop ${leader}` : `Transfer leadership from ${leader}`;
   // An idle cluster elects no leader until a request needs one.
   if (seen.asleep && (await act(what, () => clientOf().tasks.list({ limit: 1 }))) === undefined) return;
 

@@ -163,7 +163,7 @@ function leaderless(overview: Overview, leaderless_ms: number): Verdict | undefi
     headline: "No quorum",
     detail:
       missing > 0
-        ? `${answering(overview)} of ${overview.replicas.length} replicas respond, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${missing === 1 ? "replica responds" : "replicas respond"}.${knowledge(overview)}`
+        ? `${answering(overview)} of ${overview.replicas.length} replicas are responding, so there is no leader. Nothing is lost, but nothing can be written until ${missing} more ${missing === 1 ? "replica responds" : "replicas respond"}.${knowledge(overview)}`
         : `The replicas are responding, but they have not elected a leader. Nothing is lost, but nothing can be written.${knowledge(overview)}`,
   };
 }

@@ -79,7 +79,7 @@ export function FilesView() {
       {error !== undefined && !lacksStore && <Failure error={error} retry={reload} />}
       {value === undefined && error === undefined && <Loading />}
       {value?.items.length === 0 && (
-        <Empty title="No files">A token sees its own files, and an operator sees all.</Empty>
+        <Empty title="No files">Each token can see its own files, and operators can see all files.</Empty>
       )}
       {value !== undefined && value.items.length > 0 && (
         <table class={stale ? "stale" : undefined}>

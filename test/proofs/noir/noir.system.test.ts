@@ -190,7 +190,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     ];
     const output = await troika("pool", ...flags, "--try", "ledger-bb");
     await rm(/is kept: (.*)/.exec(output)?.[1] ?? "", { recursive: true });
-    expect(output).toContain("It has passed its check");
+    expect(output).toContain("It passed the check command");
   });
 
   test("over random ABIs and values, the statement has the public inputs that bb proves", async () => {

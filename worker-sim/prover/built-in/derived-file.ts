@@ -82,7 +82,7 @@ export async function readDerived(
     await fill(file, new Uint8Array(counts.buffer), 0);
     const size = sizeOf(counts);
     if (size !== (await file.stat()).size || size > HEAD_BYTES + expected.bytes + HASH_BYTES)
-      throw new DamagedFile("the file has a wrong size");
+      throw new DamagedFile("the file has the wrong size");
     const K = expected.is_shifted ? { K: emptyBases(counts[2]) } : {};
     const derived = { U: emptyBases(counts[0]), Q: emptyBases(counts[1]), ...K };
     const hash = createHash("sha256").update(basename(path));
@@ -95,7 +95,7 @@ export async function readDerived(
     }
     const stored = Buffer.alloc(HASH_BYTES);
     await fill(file, stored, position);
-    if (!stored.equals(hash.digest())) throw new DamagedFile("the file has a wrong hash");
+    if (!stored.equals(hash.digest())) throw new DamagedFile("the file has the wrong hash");
     return derived;
   } finally {
     await file.close();

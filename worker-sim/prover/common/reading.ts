@@ -49,7 +49,7 @@ export async function readBases(
     const finite = range(length).filter((i) => !isBlank(words, i * point_words, point_words));
     const wrong = groupOf(degree).read(words, finite, points.subarray(count * point_doubles));
     if (wrong !== undefined) {
-      if (isOnCurve(words, wrong, degree)) throw new Error("the arithmetic refuses a point of the curve");
+      if (isOnCurve(words, wrong, degree)) throw new Error("the curve arithmetic rejected a valid point");
       throw new BadFile(`is damaged: point ${first + wrong} of its section ${name} is not on the curve`);
     }
     for (const i of finite) indexes[count++] = first_index + first + i;

@@ -113,7 +113,7 @@ async function readPolynomial(
   const offset = position * PLONK_POLYNOMIAL_ELEMENTS * n * ELEMENT_BYTES;
   await sections.fill(PLONK_SECTION[name], offset, bytesOf(words));
   if (!hasRightSum(words, n))
-    throw new BadFile(`is damaged: the coefficients in its section ${name} do not fit the values there`);
+    throw new BadFile(`is damaged: the coefficients in its section ${name} do not match its evaluations`);
   const column = sharedColumn(n);
   for (let i = 0; i < n; i++) unpack(column, cellOf(column, i), words, i * WORDS);
   convert(column, workspace().from_file);

@@ -22,7 +22,7 @@ export const actions: Readonly<Record<TaskAction, Words>> = {
     verb: "Cancel",
     doing: "Cancelling",
     done: "cancelled",
-    effect: "Their workers stop at the next heartbeat. Cancelled tasks can be retried.",
+    effect: "Their workers stop at the next heartbeat. Canceled tasks can be retried.",
     dangerous: true,
   },
   delete: {

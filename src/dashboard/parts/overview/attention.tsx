@@ -225,7 +225,7 @@ export function Attention({ seen }: { readonly seen: Overview }) {
             detail={<ReplicaProblem replica={replica} />}
           >
             <a href={href("cluster")}>{replica.node_id}</a>{" "}
-            {replica.problem === "replica-stopped" ? "is stopped" : "does not respond"}
+            {replica.problem === "replica-stopped" ? "is stopped" : "is not responding"}
             {replica.address?.startsWith("http") && ` at ${replica.address}`}
           </Item>
         ))}

@@ -117,7 +117,7 @@ function ListFields({ draft, label, pointer, required, form, change }: FieldProp
       {isText ? (
         <Lines
           texts={items.map((item) => (item.kind === "input" ? item.text : ""))}
-          label={`${label}, one on each line`}
+          label={`${label}, one per line`}
           masked={field.item.secret === true && !form.revealed}
           invalid={errors.length > 0}
           change={setTexts}

@@ -159,9 +159,7 @@ function CurlCommand({
             })}
             what="the command"
           />
-          {!revealed && hasSecrets(draft) && (
-            <small>Secret values are left out. Show them to include them.</small>
-          )}
+          {!revealed && hasSecrets(draft) && <small>Secret values are omitted unless you show them.</small>}
         </>
       )}
     </details>
