@@ -129,3 +129,23 @@ func TestAWrappedDefaultTransportIsIgnored(t *testing.T) {
 	http.DefaultTransport = struct{ http.RoundTripper }{original}
 	clientOf(t, "https://localhost")
 }
+
+// WaitMany is documented to end with the context's own error, so programs may compare it with ==.
+func TestWaitManyDoesNotWrapTheContextsError(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+	}))
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	var last error
+	clientOf(t, server.URL).WaitMany(ctx, []string{"019b5f3a-0000-7000-8000-00000000c41d"}, nil)(func(_ *Task, err error) bool {
+		last = err
+		return true
+	})
+	if last != context.DeadlineExceeded {
+		t.Fatalf("the wait ended with %v", last)
+	}
+}
