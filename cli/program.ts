@@ -6,6 +6,7 @@ import { ARCHIVED, INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
 import { VERSION } from "../src/config/version.ts";
 import { EXAMPLES } from "./commands/examples.ts";
+import { withFlagName } from "./commands/flag-errors.ts";
 import { asProblem } from "./connection/errors.ts";
 import { releaseUploads } from "./connection/uploads.ts";
 
@@ -235,7 +236,8 @@ export async function run(program: Command, argv: readonly string[]): Promise<vo
   try {
     await program.parseAsync(verbFirst(program, argv), { from: "user" });
   } catch (error) {
-    if (!(error instanceof CommanderError)) throw asProblem(error);
+    if (!(error instanceof CommanderError))
+      throw withFlagName(asProblem(error), calledBy(program, argv).called);
     if (error.exitCode === 0) return;
     if (error.code === "commander.help") throw new UsageProblem("A command is missing.");
     throw new UsageProblem(usageMistake(error, calledBy(program, argv).called));

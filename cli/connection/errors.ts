@@ -64,7 +64,9 @@ export function asProblem(error: unknown, outcome?: string): unknown {
   if (!(error instanceof ClientError)) return error;
   // The request ID is for searching the cluster's log, which only helps if the cluster is at fault.
   const request = error.status >= 500 && error.request_id ? `, request ${error.request_id}` : "";
-  return new Problem(`${sentence(explained(error))} (${error.code}${request})${after}`);
+  const problem = new Problem(`${sentence(explained(error))} (${error.code}${request})${after}`);
+  problem.cause = error;
+  return problem;
 }
 
 /** Tells the user what state a failed call has left things in. If that is obvious, just let the error propagate. */

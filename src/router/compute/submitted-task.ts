@@ -16,6 +16,7 @@ import { factsOf } from "../../proofs/systems/catalog.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 import type { Warnings } from "../warnings.ts";
 import type { TaskCircuit } from "./circuits.ts";
+import { withMisspelling } from "./misspelled-input.ts";
 import type { Options, TaskRequest } from "./new-task.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -199,7 +200,10 @@ function validTask(
     ? registeredInput(circuit, { ...submitted, value })
     : validateBody(circuit.input, nested ? nested.input : value);
   if (!input.ok || !options.ok) {
-    const errors = [...errorsOf(input, pointer), ...errorsOf(options)];
+    const fields = circuit.registered ? [] : ownFields(circuit);
+    const given = nested ? nested.input : value;
+    const inputErrors = errorsOf(input, pointer).map((error) => withMisspelling(error, given, fields));
+    const errors = [...inputErrors, ...errorsOf(options)];
     return refused(invalid(errors.filter((a, i) => errors.findIndex((b) => a.detail === b.detail) === i)));
   }
   const error = deadlineError(options.value) ?? dependencyError(circuit, options.value);

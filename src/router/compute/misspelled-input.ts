@@ -1,0 +1,25 @@
+/** Points out the unknown field that was probably meant as a built-in circuit's missing input. */
+import type { FieldError } from "../../api/problem.ts";
+import { TASK_OPTIONS } from "../../api/task-options.ts";
+import { lettersOf, nearMiss } from "../../config/near-miss.ts";
+import { isObject } from "../../proofs/systems/circom/protocol.ts";
+
+/** The request fails anyway, so a shared prefix, as in `leafs` and `leaves`, is enough for a hint. */
+const PREFIX_LENGTH = 3;
+const FIELDS_CHECKED_MAX = 100;
+
+/** Adds a hint to `error` if it is about one of the circuit's `fields` that `input` misspells. */
+export function withMisspelling(error: FieldError, input: unknown, fields: readonly string[]): FieldError {
+  const missing = fields.find((name) => [`/${name}`, `/input/${name}`].includes(error.pointer));
+  if (missing === undefined || !isObject(input) || Object.hasOwn(input, missing)) return error;
+  const unknown = Object.keys(input)
+    .slice(0, FIELDS_CHECKED_MAX)
+    .filter((name) => /^[\w-]{1,64}$/.test(name) && !fields.includes(name) && !(name in TASK_OPTIONS));
+  const prefix = lettersOf(missing).slice(0, PREFIX_LENGTH);
+  const typo = unknown.find((name) => {
+    const meant = nearMiss(name, fields);
+    return meant === undefined ? lettersOf(name).startsWith(prefix) : meant === missing;
+  });
+  if (typo === undefined) return error;
+  return { ...error, detail: `${missing} is missing; did you mean "${missing}" instead of "${typo}"?` };
+}
