@@ -116,7 +116,7 @@ export async function tryCircuit(
     };
   } catch (error) {
     printCircuitLog(logging.log_file);
-    if (witness === undefined && isUnsatisfiedKey(error, name)) throw failed(MISMATCH);
+    if (witness === undefined && isUnsatisfiedKey(error)) throw failed(MISMATCH);
     throw error instanceof ProverError ? failed(error.message) : error;
   } finally {
     await threads.close();

@@ -70,7 +70,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
   ): Promise<Exclude<ThreadAnswer, { type: "failed" | "miscalculated" }>> {
     const answer = await runOnThread(job, ...rest);
     if (answer.type === "miscalculated") return ask({ ...job, original_wasm: true }, ...rest);
-    if (answer.type === "failed") throw new ProverError(answer.code, answer.message);
+    if (answer.type === "failed")
+      throw new ProverError(answer.code, answer.message, { unsatisfiedKey: answer.unsatisfiedKey });
     return answer;
   }
 

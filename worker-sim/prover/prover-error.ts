@@ -45,6 +45,7 @@ interface ProverErrorOptions extends ErrorOptions {
    * `cause`. The error's own message is never searched, so its wording can't change who is blamed.
    */
   readonly output?: string;
+  readonly unsatisfiedKey?: boolean | undefined;
 }
 
 export class ProverError extends Error {
@@ -55,6 +56,8 @@ export class ProverError extends Error {
   readonly lacks: "memory" | undefined;
   /** Whether the task may succeed elsewhere or later. */
   readonly retryable: boolean;
+  /** Whether there is no proof because the witness doesn't satisfy the proving key. */
+  readonly unsatisfiedKey: boolean;
   measured: Measured = {};
 
   constructor(code: ProverErrorCode, message: string, options: ProverErrorOptions = {}) {
@@ -65,11 +68,13 @@ export class ProverError extends Error {
     this.fault = cause;
     this.lacks = lacks;
     this.retryable = retryable;
+    this.unsatisfiedKey = options.unsatisfiedKey ?? false;
   }
 
   /** Returns the same failure with a different message. */
   withMessage(message: string, fault = this.fault): ProverError {
-    return Object.assign(new ProverError(this.code, message, { fault }), { lacks: this.lacks });
+    const { code, lacks, unsatisfiedKey } = this;
+    return Object.assign(new ProverError(code, message, { fault, unsatisfiedKey }), { lacks });
   }
 }
 
@@ -77,12 +82,12 @@ export function unsatisfiedKeyError(circuit: string): ProverError {
   return new ProverError(
     "no-proof",
     `the witness does not satisfy the proving key of ${circuit}. Either the witness is wrong, or the circuit's files are damaged or come from different builds`,
+    { unsatisfiedKey: true },
   );
 }
 
-/** An error loses its identity on the way from a thread, so its message is compared. */
-export function isUnsatisfiedKey(error: unknown, circuit: string): boolean {
-  return error instanceof ProverError && error.message === unsatisfiedKeyError(circuit).message;
+export function isUnsatisfiedKey(error: unknown): boolean {
+  return error instanceof ProverError && error.unsatisfiedKey;
 }
 
 /** @param reason must not quote a value of the input */

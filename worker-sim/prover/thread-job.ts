@@ -89,4 +89,9 @@ export type ThreadAnswer =
   | { readonly type: "unsuited" }
   /** There is no proof, but the cached calculator was at fault. The job should be rerun with `original_wasm`. */
   | { readonly type: "miscalculated" }
-  | { readonly type: "failed"; readonly code: ProverErrorCode; readonly message: string };
+  | {
+      readonly type: "failed";
+      readonly code: ProverErrorCode;
+      readonly message: string;
+      readonly unsatisfiedKey?: boolean;
+    };

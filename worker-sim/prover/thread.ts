@@ -42,7 +42,13 @@ export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> 
   try {
     return await carryOut(order);
   } catch (error) {
-    if (error instanceof ProverError) return { type: "failed", code: error.code, message: error.message };
+    if (error instanceof ProverError)
+      return {
+        type: "failed",
+        code: error.code,
+        message: error.message,
+        unsatisfiedKey: error.unsatisfiedKey,
+      };
     if (!(error instanceof BadFile)) throw error;
     return {
       type: "failed",
@@ -92,7 +98,7 @@ async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
   const proving = built_in
     ? proveBuiltIn(built_in.key, witness, built_in.helpers, onProof)
     : proveWithSnarkjs(order, header, witness, onProof).catch((error: unknown) =>
-        order.diagnose && isUnsatisfiedKey(error, circuit) ? undefined : Promise.reject(error),
+        order.diagnose && isUnsatisfiedKey(error) ? undefined : Promise.reject(error),
       );
   const made = await proving.finally(() => collectAfter(scalarCountOf(header)));
   if (made === undefined) {

@@ -70,5 +70,5 @@ test("a wrong witness for PLONK fails as no-proof, and not as a crash", async ()
   writeFileSync(at("wrong"), content);
   const files = circuitFiles("mul", { protocol: "plonk", curve: "bn128" });
   const made = await run({ ...JOB, files, task_files: { witness: at("wrong") } });
-  expect(made).toMatchObject({ type: "failed", code: "no-proof" });
+  expect(made).toMatchObject({ type: "failed", code: "no-proof", unsatisfiedKey: true });
 });

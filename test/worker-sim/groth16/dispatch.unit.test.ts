@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { LoadedKey } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { createDispatcher } from "../../../worker-sim/prover/dispatch.ts";
+import { isUnsatisfiedKey } from "../../../worker-sim/prover/prover-error.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 
 test.each([
@@ -46,3 +47,16 @@ test("a key stays loaded between the tasks of a witness command, although no mem
   }
   expect(loads).toBe(1);
 });
+
+test.each([true, false])(
+  "a thread's unsatisfiedKey: %s is kept, whatever the message",
+  async (unsatisfiedKey) => {
+    const dispatcher = createDispatcher(
+      async () => ({ type: "failed", code: "no-proof", message: "any text", unsatisfiedKey }),
+      {},
+    );
+    onTestFinished(() => dispatcher.close());
+    const job = { circuit: "mul", task_id: "task", input: {}, files: circuitFiles("mul") };
+    expect(await dispatcher.run(job).catch(isUnsatisfiedKey)).toBe(unsatisfiedKey);
+  },
+);
