@@ -147,7 +147,7 @@ test("a copied envelope is refused before any prover runs, alike for a right and
     const { status, attempt, error } = await setting.ended(circuit, body);
     answers.add(`${status} ${attempt} ${error}`);
   }
-  expect([...answers]).toEqual([expect.stringMatching(/^failed 1 .*was sealed for another task/)]);
+  expect([...answers]).toEqual([expect.stringMatching(/^failed 1 .*was sealed for a different task/)]);
   for (const secret of ["1", "2"])
     await expect(setting.ended("echo", { ...echo, files, input: { secret } })).rejects.toThrow(
       "input.secret is not a public signal",

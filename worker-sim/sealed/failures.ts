@@ -8,7 +8,7 @@ const REASONS = {
   "envelope-invalid":
     "The envelope doesn't contain JSON of the form {circuit, input, public?, expect?, files?, result_to?}.",
   "envelope-mismatch":
-    "The envelope was sealed for another task: the circuit, the public inputs, expect or the files differ.",
+    "The envelope was sealed for a different task: the circuit, the public inputs, expect or the files differ.",
   "input-unconfirmed":
     "The pool rejected the input or the witness, but the fault may lie with its own calculator or prover. The task will wait for another attempt to confirm it.",
   "wrong-registration":
