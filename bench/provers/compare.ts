@@ -15,6 +15,7 @@ import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { startThreads, type Threads } from "../../worker-sim/prover/threads.ts";
 import { lineOf } from "../figure.ts";
 import { startPool } from "../pool.ts";
+import { processorMs } from "./cpu-time.ts";
 import { sha256Job } from "./sha256.ts";
 
 const CORES = availableParallelism();
@@ -32,11 +33,7 @@ export interface Contender {
   close(): Promise<unknown>;
 }
 
-/** Includes the children that have ended. */
-export function processorMs(pid: number): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
-  return 10 * fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);
-}
+export { processorMs };
 
 /** Two tasks for each slot keep a pool full. */
 export async function proveMany(

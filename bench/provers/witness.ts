@@ -2,66 +2,46 @@
 // It includes all threads, and the C++ calculator's process startup. AGAINST selects the commit that runs the
 // original. The run fails unless all witnesses are identical.
 
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { setImmediate } from "node:timers/promises";
-import { readSignals } from "../../src/proofs/signal-input.ts";
-import * as own from "../../worker-sim/prover/calculator.ts";
-import { enableAvx2 } from "../../worker-sim/prover/common/avx2.ts";
-import { recompile } from "../../worker-sim/prover/recompiler/recompile.ts";
-import { AVX2, otherCheckout, printComparison, processorMs, ROUNDS } from "./compare.ts";
+import { otherCheckout, printComparison, ROUNDS } from "./compare.ts";
+import type { Turn } from "./witness-process.ts";
 
-/** The kernel counts CPU time in steps of 10 ms, so a short witness is repeated for this long. */
-const TURN_MS = 500;
 /** V8 optimizes the code during the first rounds. */
 const WARM_UP_ROUNDS = 2;
 
-async function millisecondsOf(calculate: () => unknown): Promise<number> {
-  const startMs = processorMs(process.pid);
-  for (let count = 1; ; count++) {
-    calculate();
-    await setImmediate();
-    const elapsedMs = processorMs(process.pid) - startMs;
-    if (elapsedMs >= TURN_MS) return elapsedMs / count;
-  }
-}
-
 export async function compareWitnesses(wasm: string, input: string, native?: string): Promise<void> {
-  if (AVX2) enableAvx2();
-  const checkout = await otherCheckout();
-  const other: typeof own = checkout ? await import(`${checkout.href}worker-sim/prover/calculator.ts`) : own;
-  const code = readFileSync(wasm);
-  const [calculator, original] = [await own.loadCalculator(code), await other.loadCalculator(code)];
-  if (!calculator || !original) throw new Error("Calculators from circom 1 can't be recompiled.");
-  const signals = readSignals(JSON.parse(readFileSync(input, "utf8")), "input");
-  const startMs = processorMs(process.pid);
-  const recompiled = recompile(code);
-  console.log(
-    `# ${calculator.witness_size} values; recompiling took ${processorMs(process.pid) - startMs} ms`,
-  );
-
+  const own = new URL("../..", import.meta.url);
+  const other = (await otherCheckout()) ?? own;
   const directory = mkdtempSync(join(tmpdir(), "troika-bench-"));
-  const output = join(directory, "witness.wtns");
-  const contenders = [
-    { name: "recompiled", calculate: () => calculator.calculateWith(recompiled, signals) },
-    { name: "original", calculate: () => original.calculate(signals) },
-    ...(native ? [{ name: "C++", calculate: () => void execFileSync(native, [input, output]) }] : []),
-  ];
+  function start(name: string, checkout: URL, program: string) {
+    const operands = [name, checkout.href, program, input, join(directory, "witness.wtns")];
+    const child = fork(new URL("witness-process.ts", import.meta.url), operands);
+    return { name, child, exit: once(child, "exit").then(() => []), times: [] as number[] };
+  }
+  const contenders = [start("recompiled", own, wasm), start("original", other, wasm)];
+  if (native) contenders.push(start("C++", own, native));
+  const hashes = new Set<string>();
   try {
-    const witnesses = contenders.map(({ calculate }) => calculate() ?? readFileSync(output));
-    if (witnesses.some((witness, i) => Buffer.compare(witness, witnesses[i - 1] ?? witness) !== 0))
-      throw new Error("The witnesses differ.");
-    const times = contenders.map((): number[] => []);
     for (let round = -WARM_UP_ROUNDS; round < ROUNDS; round++) {
-      for (const [i, { calculate }] of contenders.entries()) {
-        const ms = await millisecondsOf(calculate);
-        if (round >= 0) times[i]?.push(ms);
+      for (const { name, child, exit, times } of contenders) {
+        child.send("go");
+        const [turn]: Turn[] = await Promise.race([once(child, "message"), exit]);
+        if (turn === undefined) throw new Error(`The ${name} calculator failed.`);
+        if (hashes.add(turn.sha256).size > 1) throw new Error("The witnesses differ.");
+        if (round >= 0) times.push(turn.ms);
       }
     }
-    printComparison(basename(wasm), contenders, times);
+    printComparison(
+      basename(wasm),
+      contenders,
+      contenders.map(({ times }) => times),
+    );
   } finally {
+    for (const { child } of contenders) child.kill();
     rmSync(directory, { recursive: true });
   }
 }

@@ -128,6 +128,8 @@ export async function createPoolGroup(options: PoolGroupOptions): Promise<PoolGr
           "warn",
         ),
       onRecompiled: (circuit) => log("switched to a faster, recompiled witness calculator", { circuit }),
+      onUnrecognized: (circuit, reason) =>
+        log("this witness calculator can't be recompiled, so it runs unchanged", { circuit, reason }),
       onMiscompiled: (circuit) =>
         log(
           "the recompiled witness calculator disagreed with the circuit's wasm, so the pool will use only the wasm. Please report this as a bug",

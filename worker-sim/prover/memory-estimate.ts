@@ -8,6 +8,7 @@ import { initialMemoryBytes } from "./calculator-code.ts";
 import { fits, sizeWarning } from "./common/limits.ts";
 import { ProverError } from "./prover-error.ts";
 import { suitsRapidsnark } from "./rapidsnark.ts";
+import { SLOT_TO_CELL_RATIO } from "./recompiler/representation.ts";
 
 /** The main thread, with its connections and downloads. */
 const PROCESS_BYTES = 150e6;
@@ -121,6 +122,8 @@ export async function estimateOf(
   if (header === undefined || !has.built_in) return { demand: { bytes: snarkjs_bytes } };
   if (!fits(header)) return { demand: { bytes: snarkjs_bytes }, warning: sizeWarning(header) };
   const { key_bytes, proof_bytes } = await builtInBytes(zkey, header);
-  const bytes = calculator + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
+  // A recompiled calculator needs cells in addition to the memory that the wasm declares.
+  const cellBytes = Math.ceil(wasm_bytes / SLOT_TO_CELL_RATIO);
+  const bytes = calculator + cellBytes + BYTES_PER_SIGNAL * header.witness_size + proof_bytes;
   return { demand: { bytes, built_in: { zkey, key_bytes, fallback_bytes: snarkjs_bytes + FALLBACK_BYTES } } };
 }

@@ -17,18 +17,18 @@ import { collectEverywhere } from "./built-in/garbage.ts";
 import { builtInFiles } from "./built-in-files.ts";
 import { recompileInBackground } from "./recompiler/background.ts";
 import type { Recompiled } from "./recompiler/recompile.ts";
-import { CELLS_PER_SLOT } from "./recompiler/representation.ts";
 import type { ThreadAnswer, ThreadJob } from "./thread-job.ts";
-import { newPlan, STATE, type WitnessPlan } from "./witness-plan.ts";
+import { newPlan, reported, STATE, type WitnessPlan } from "./witness-plan.ts";
 
-/** Recompiling takes about a second, including V8's compilers, and saves at least half of a witness's time. */
-const PAYOFF_MS = 2_000;
+/** Recompiling takes up to two seconds, including V8's compilers, and saves 40% or more of a witness's time. */
+const PAYOFF_MS = 5_000;
 /** This much of each witness's time goes into creating an instance, which recompiling doesn't speed up. */
 const OVERHEAD_MS = 2;
 export const COMPARE_EVERY = 100;
 /** The recompiled calculator may take this much longer than the original's slowest witness. */
 const GRACE_MS = 2_000;
 const WATCHDOG_TICKS = 10;
+const FAILED_TASKS_MAX = 10_000;
 /** The recompiler's thread needs a heap, and several copies of the file. */
 const THREAD = { bytes: 80e6, fileCopies: 8 };
 
@@ -37,6 +37,7 @@ export interface RecompileOptions {
   readonly onRecompiled?: (circuit: string) => void;
   /** A recompiled calculator has disagreed with the original, and won't be used again. */
   readonly onMiscompiled?: (circuit: string) => void;
+  readonly onUnrecognized?: (circuit: string, reason: string) => void;
   /** Tests override these two. */
   readonly recompileAfterMs?: number | undefined;
   readonly recompile?: typeof recompileInBackground;
@@ -64,17 +65,21 @@ interface Entry {
   usesUntilComparison: number;
 }
 
-/** An instance needs cells in addition to the original's memory. A comparison needs a second instance and witness. */
-function extraBytes({ recompiled, compare }: WitnessPlan): number {
-  return (recompiled?.dataBytes ?? 0) * (1 / CELLS_PER_SLOT + (compare ? 2 : 0));
+/** Whether the recompiled calculator caused a job's failure, judging by the original's witness in the rerun. */
+function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): boolean {
+  if (reported(rerun, "state") !== STATE.calculated) return false;
+  const state = reported(failed, "state");
+  // A timeout proves nothing if the original was just as slow for this input.
+  if (state === STATE.calculating) return reported(rerun, "originalMs") < limitMs;
+  return state === STATE.calculated && reported(failed, "checksum") !== reported(rerun, "checksum");
 }
 
 /** Counts ticks instead of reading a clock, so that a suspended machine doesn't look like a hang. */
-function startWatchdog({ state }: WitnessPlan, limitMs: number): { signal: AbortSignal; stop(): void } {
+function startWatchdog(plan: WitnessPlan, limitMs: number): { signal: AbortSignal; stop(): void } {
   const hang = new AbortController();
   let ticks = 0;
   const timer = setInterval(() => {
-    if (Atomics.load(state, 0) === STATE.calculating && ++ticks > WATCHDOG_TICKS) hang.abort();
+    if (reported(plan, "state") === STATE.calculating && ++ticks > WATCHDOG_TICKS) hang.abort();
   }, limitMs / WATCHDOG_TICKS);
   return { signal: hang.signal, stop: () => clearInterval(timer) };
 }
@@ -86,6 +91,8 @@ export class RecompiledCalculators {
   readonly #entries = new Map<string, Entry>();
   /** The paths of the calculators that are unrecognized or have disagreed. */
   readonly #excluded = new Set<string>();
+  /** Later attempts at these tasks use the original, because a rerun may not fit in their time limit. */
+  readonly #failedTasks = new Set<string>();
   readonly #running = new Set<WitnessPlan>();
   #build: { readonly abort: AbortController; bytes: number } | undefined;
   #buildExit: Promise<void> | undefined;
@@ -103,7 +110,6 @@ export class RecompiledCalculators {
     );
     let bytes = this.#build?.abort.signal.aborted === false ? this.#build.bytes : 0;
     for (const recompiled of modules) bytes += recompiled?.moduleBytes ?? 0;
-    for (const plan of this.#running) bytes += extraBytes(plan);
     return bytes;
   }
 
@@ -117,7 +123,7 @@ export class RecompiledCalculators {
     if (entry === undefined) return prove(job, signal);
     const proveWith = (plan: WitnessPlan, abort = signal) =>
       prove({ ...job, plan }, abort).finally(() => this.#record(entry, plan, job.circuit));
-    const plan = this.#planFor(entry);
+    const plan = this.#planFor(entry, job);
     if (plan.recompiled === undefined) return proveWith(plan);
 
     const limitMs = entry.slowestMs + GRACE_MS;
@@ -132,12 +138,13 @@ export class RecompiledCalculators {
     const isTrusted = plan.compare || !this.#excluded.has(entry.wasm);
     if (first?.type === "proved" && isTrusted) return first;
 
+    const [oldest = ""] = this.#failedTasks.add(job.task_id);
+    if (this.#failedTasks.size > FAILED_TASKS_MAX) this.#failedTasks.delete(oldest);
     signal?.throwIfAborted();
-    const second = await proveWith(newPlan());
-    // A timeout proves nothing if the original was just as slow for this input.
-    const wasSlowInput = watchdog.signal.aborted && entry.slowestMs >= limitMs;
-    if (second.type === "proved" && !wasSlowInput) this.#exclude(entry, job.circuit);
-    return second;
+    const rerun = newPlan();
+    return proveWith(rerun).finally(() => {
+      if (isToBlame(plan, rerun, limitMs)) this.#exclude(entry, job.circuit);
+    });
   }
 
   /** Releases memory that proofs have reserved since the last call. */
@@ -177,16 +184,16 @@ export class RecompiledCalculators {
     return entry;
   }
 
-  #planFor(entry: Entry): WitnessPlan {
+  #planFor(entry: Entry, { task_id }: ThreadJob): WitnessPlan {
+    if (entry.recompiled === undefined || this.#failedTasks.has(task_id)) return newPlan();
     const plan = newPlan(entry.recompiled, !entry.isChecked || entry.usesUntilComparison === 0);
-    if (plan.recompiled === undefined || extraBytes(plan) > this.#memory.freeBytes()) return newPlan();
     entry.usesUntilComparison = (plan.compare ? COMPARE_EVERY : entry.usesUntilComparison) - 1;
     return plan;
   }
 
   /** Processes what a thread has reported, however its job ended. */
   #record(entry: Entry, plan: WitnessPlan, circuit: string): void {
-    const [state, originalMs] = [Atomics.load(plan.state, 0), Atomics.load(plan.originalMs, 0)];
+    const [state, originalMs] = [reported(plan, "state"), reported(plan, "originalMs")];
     entry.slowestMs = Math.max(entry.slowestMs, originalMs);
     entry.spentMs += Math.max(0, originalMs - OVERHEAD_MS);
     if (state === STATE.disagreed) this.#exclude(entry, circuit);
@@ -199,10 +206,10 @@ export class RecompiledCalculators {
     if (plan.compare && state !== STATE.agreed) entry.usesUntilComparison = 0;
     const paysOff = entry.spentMs >= (this.#options.recompileAfterMs ?? PAYOFF_MS);
     if (paysOff && entry.recompiled === undefined && this.#build === undefined)
-      this.#buildExit = this.#startBuild(entry);
+      this.#buildExit = this.#startBuild(entry, circuit);
   }
 
-  async #startBuild(entry: Entry): Promise<void> {
+  async #startBuild(entry: Entry, circuit: string): Promise<void> {
     const { recompile = recompileInBackground } = this.#options;
     const build = { abort: new AbortController(), bytes: 0 };
     this.#build = build;
@@ -213,10 +220,11 @@ export class RecompiledCalculators {
       // If this attempt fails, further witnesses have to justify the next one.
       entry.spentMs = 0;
       const response = await recompile(entry.wasm, build.abort.signal);
-      if (response !== "unrecognized") entry.recompiled = response;
+      if (response === undefined || "module" in response) entry.recompiled = response;
       else {
         this.#excluded.add(entry.wasm);
         this.#evict(entry);
+        this.#options.onUnrecognized?.(circuit, response.rejection);
       }
     } catch {
       // The file has left the cache, or the system can't start another thread. Jobs continue with the original.

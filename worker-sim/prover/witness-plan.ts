@@ -1,52 +1,76 @@
-// Runs the calculators that recompiled-calculators.ts has chosen for a job, in its proving thread.
+// Runs the calculators that recompiled-calculators.ts has chosen for a job, in its proving thread. In both files,
+// "the original" is the thread's cached calculator, whose rejections job-witness.ts rechecks with the unmodified wasm.
 
+import { hash } from "node:crypto";
+import { crc32 } from "node:zlib";
 import type { SignalValues } from "../../src/proofs/signal-input.ts";
+import { collectNow } from "./built-in/garbage.ts";
 import { type Calculator, NoWitness } from "./calculator.ts";
 import type { Recompiled } from "./recompiler/recompile.ts";
 
-/** What has become of the recompiled calculator's witness. */
+/** The progress of a job's witness. The last two are the outcomes of a comparison. */
 export const STATE = { notStarted: 0, calculating: 1, calculated: 2, agreed: 3, disagreed: 4 };
 
-/** The thread reports through shared memory, which the main thread can read even during a hang or after a crash. */
+const FIELDS = {
+  state: 0,
+  /** How long the original calculator took, or 0 if it didn't produce a witness. */
+  originalMs: 1,
+  /** The CRC of a `calculated` witness. After a failed proof, it shows whether the calculator was to blame. */
+  checksum: 2,
+};
+type Field = keyof typeof FIELDS;
+
 export interface WitnessPlan {
   /** Without it, only the original calculator runs. */
   readonly recompiled: Recompiled | undefined;
   /** Whether to run both calculators. The proof then uses the original's witness. */
   readonly compare: boolean;
-  readonly state: Int32Array;
-  /** How long the original calculator took, or 0 if it didn't produce a witness. */
-  readonly originalMs: Int32Array;
+  /** Shared memory, which the main thread can read even during a hang or after a crash. */
+  readonly report: Int32Array;
 }
 
 export function newPlan(recompiled?: Recompiled, compare = false): WitnessPlan {
-  const shared = new Int32Array(new SharedArrayBuffer(8));
-  return { recompiled, compare, state: shared.subarray(0, 1), originalMs: shared.subarray(1) };
+  return {
+    recompiled,
+    compare,
+    report: new Int32Array(new SharedArrayBuffer(4 * Object.keys(FIELDS).length)),
+  };
 }
+
+export const reported = ({ report }: WitnessPlan, field: Field): number =>
+  Atomics.load(report, FIELDS[field]);
 
 export function calculateAsPlanned(
   plan: WitnessPlan,
   calculator: Calculator,
   signals: SignalValues,
 ): Uint8Array {
-  const report = (state: number) => Atomics.store(plan.state, 0, state);
+  const report = (field: Field, value: number) => Atomics.store(plan.report, FIELDS[field], value);
   function runOriginal(): Uint8Array {
     const startMs = performance.now();
     const witness = calculator.calculate(signals);
-    Atomics.store(plan.originalMs, 0, performance.now() - startMs);
+    report("originalMs", performance.now() - startMs);
     return witness;
   }
+  function runChosen(): Uint8Array {
+    report("state", STATE.calculating);
+    const witness = plan.recompiled ? calculator.calculateWith(plan.recompiled, signals) : runOriginal();
+    report("checksum", crc32(witness));
+    report("state", STATE.calculated);
+    return witness;
+  }
+  const digestOf = (run: () => Uint8Array) => hash("sha256", run());
 
-  if (plan.recompiled === undefined) return runOriginal();
-  report(STATE.calculating);
-  const witness = calculator.calculateWith(plan.recompiled, signals);
-  report(STATE.calculated);
-  if (!plan.compare) return witness;
+  if (!plan.compare) return runChosen();
+  // The proof has reserved memory for only one instance and one witness.
+  const digest = digestOf(runChosen);
+  collectNow();
   try {
     const original = runOriginal();
-    report(Buffer.compare(witness, original) === 0 ? STATE.agreed : STATE.disagreed);
+    report("state", hash("sha256", original) === digest ? STATE.agreed : STATE.disagreed);
     return original;
   } catch (error) {
-    if (error instanceof NoWitness) report(STATE.disagreed);
+    if (error instanceof NoWitness) report("state", STATE.disagreed);
     throw error;
   }
 }

@@ -8,12 +8,12 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { readSignals } from "../../../src/proofs/signal-input.ts";
 import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator.ts";
-import { COMPARE_EVERY } from "../../../worker-sim/prover/recompiled-calculators.ts";
+import { COMPARE_EVERY, RecompiledCalculators } from "../../../worker-sim/prover/recompiled-calculators.ts";
 import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
 import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/threads.ts";
-import { calculateAsPlanned, newPlan, STATE } from "../../../worker-sim/prover/witness-plan.ts";
+import { calculateAsPlanned, newPlan, reported, STATE } from "../../../worker-sim/prover/witness-plan.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { eventually } from "../../cluster/harness.ts";
 import { compileCircom } from "./differential.ts";
@@ -69,7 +69,13 @@ function start(options: BuiltInOptions = {}) {
   ];
   /** Returns the output that was proved. */
   async function prove(s: number, changes: Partial<ThreadJob> = {}, signal?: AbortSignal) {
-    const job = { circuit: "mul", task_id: "task", input: { p: 2, s }, files: circuitFiles("mul"), expected };
+    const job = {
+      circuit: "mul",
+      task_id: crypto.randomUUID(),
+      input: { p: 2, s },
+      files: circuitFiles("mul"),
+      expected,
+    };
     const result = await threads.run({ ...job, ...changes }, signal);
     return result.type === "proved" ? Number(result.public_inputs[0]) : result.type;
   }
@@ -116,11 +122,11 @@ test("a comparison uses the original's verdict and witness, and reports any diff
   const signals = (s: number) => readSignals({ p: 2, s }, "input");
   const calculate = (s: number) => calculateAsPlanned(plan, original, signals(s));
   expect(calculate(SILENTLY_WRONG)).toEqual(original.calculate(signals(SILENTLY_WRONG)));
-  expect(plan.state[0]).toBe(STATE.disagreed);
+  expect(reported(plan, "state")).toBe(STATE.disagreed);
   calculate(3);
-  expect(plan.state[0]).toBe(STATE.agreed);
+  expect(reported(plan, "state")).toBe(STATE.agreed);
   expect(() => calculate(REJECTED)).toThrow(NoWitness);
-  expect(plan.state[0]).toBe(STATE.disagreed);
+  expect(reported(plan, "state")).toBe(STATE.disagreed);
 });
 
 test("later witnesses are sampled, and a disagreement also discards those in flight", async () => {
@@ -138,9 +144,38 @@ test("invalid tasks and cancellations don't count against the recompiled calcula
   await expect(prove(3, { input: { p: 3, s: 3 } })).rejects.toMatchObject({ code: "invalid-input" });
   const cancel = new AbortController();
   setTimeout(() => cancel.abort(), 100);
-  await expect(prove(FAULTS["a hang"], {}, cancel.signal)).rejects.toMatchObject({ name: "AbortError" });
+  await expect(prove(FAULTS["a hang"], { task_id: "slow" }, cancel.signal)).rejects.toMatchObject({
+    name: "AbortError",
+  });
+  // A time limit looks like a cancellation, so the next attempt must not hang again.
+  expect(await usesTwin({ task_id: "slow" })).toBe(false);
   expect(await usesTwin()).toBe(true);
   expect(events).toEqual([]);
+});
+
+test("the witnesses decide whether the calculator is to blame, however the proofs end", async () => {
+  const files = circuitFiles("mul");
+  const original = (await loadCalculator(readFileSync(files.wasm))) ?? expect.unreachable();
+  const [onRecompiled, onMiscompiled] = [vi.fn(), vi.fn()];
+  const calculators = new RecompiledCalculators(
+    { freeBytes: () => Infinity, availableBytes: () => Infinity },
+    { recompileAfterMs: 0, recompile: async () => twin, onRecompiled, onMiscompiled },
+  );
+  const run = (s: number, crashes: number) =>
+    calculators.run(
+      { circuit: "mul", task_id: crypto.randomUUID(), input: {}, files },
+      undefined,
+      async ({ plan }) => {
+        calculateAsPlanned(plan ?? expect.unreachable(), original, readSignals({ p: 2, s }, "input"));
+        if (crashes-- > 0) throw new Error("the prover crashed");
+        return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
+      },
+    );
+  await eventually("the twin is in use", () => run(3, 0).then(() => onRecompiled.mock.calls.length > 0));
+  await run(3, 1);
+  expect(onMiscompiled).not.toHaveBeenCalled();
+  await expect(run(SILENTLY_WRONG, 2)).rejects.toThrow("the prover crashed");
+  expect(onMiscompiled).toHaveBeenCalledOnce();
 });
 
 test("witness files and unverified proofs always come from the original calculator", async () => {
@@ -210,7 +245,9 @@ test("by default, only a calculator that has taken a while is recompiled", async
 test("the recompiler's thread reports an unrecognized calculator, and can be aborted", async () => {
   const { wasm } = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
   const abort = new AbortController();
-  expect(await recompileInBackground(wasm, abort.signal)).toBe("unrecognized");
+  expect(await recompileInBackground(wasm, abort.signal)).toEqual({
+    rejection: "unrecognized field library",
+  });
   const building = recompileInBackground(circuitFiles("mul").wasm, abort.signal);
   abort.abort();
   expect(await building).toBeUndefined();

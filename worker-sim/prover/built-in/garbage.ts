@@ -18,17 +18,19 @@ let gc: (() => void) | undefined;
 let is_due = false;
 let scalars = 0;
 
+export function collectNow(): void {
+  if (gc === undefined) setFlagsFromString("--expose-gc");
+  gc ??= runInNewContext("gc");
+  is_due = false;
+  scalars = 0;
+  gc?.();
+}
+
 /** Collects after the caller has returned, when its variables no longer keep any buffer alive. */
 function collectSoon(): void {
   if (is_due) return;
   is_due = true;
-  setImmediate(() => {
-    if (gc === undefined) setFlagsFromString("--expose-gc");
-    gc ??= runInNewContext("gc");
-    is_due = false;
-    scalars = 0;
-    gc?.();
-  });
+  setImmediate(collectNow);
 }
 
 /** Records that this thread no longer needs the buffers for `count` scalars, and collects once enough have accumulated. */

@@ -38,8 +38,6 @@ export interface Recompiled {
   readonly witness: WitnessLocation;
   /** An estimate of the memory that the module occupies. */
   readonly moduleBytes: number;
-  /** The size of the signals and other static data, which every instance of either calculator needs. */
-  readonly dataBytes: number;
 }
 
 /** Converts the constants' limbs in place, and returns their words. */
@@ -101,6 +99,5 @@ export function recompile(original: Uint8Array): Recompiled {
     module: new WebAssembly.Module(file),
     witness: { list: circom.witnessList, cells: layout.cells },
     moduleBytes: file.length + MACHINE_CODE_RATIO * code.length,
-    dataBytes,
   };
 }

@@ -17,6 +17,9 @@
 //
 // Everything up to the constants stays where circom put it. The cells end exactly where the memory does, so a
 // stack overflow traps.
+//
+// This layout causes two known differences from the original. Very deep recursion traps, because the stack can't
+// grow. And circom doesn't check array indexes, so one that points beyond the signals or the stack reads different garbage.
 
 import { PAGE_BYTES } from "../wasm-binary.ts";
 
@@ -31,7 +34,7 @@ export const VARIABLE_TAG = CONSTANT_TAG + (1n << 32n);
 export const SLOT_BYTES = 40;
 export const CELL_BYTES = 8;
 export const LIMBS_OFFSET = 8;
-export const CELLS_PER_SLOT = SLOT_BYTES / CELL_BYTES;
+export const SLOT_TO_CELL_RATIO = SLOT_BYTES / CELL_BYTES;
 /**
  * The inverse of 5 modulo 2^32. Multiplying by it converts a distance between slots into the distance between
  * their cells. Unlike a division, it distributes over the terms of an address, so most of it is constant-folded.

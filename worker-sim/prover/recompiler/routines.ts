@@ -62,7 +62,7 @@ import {
 } from "./limbs.ts";
 import {
   CELL_BYTES,
-  CELLS_PER_SLOT,
+  SLOT_TO_CELL_RATIO,
   cellAt,
   type Layout,
   SLOT_BYTES,
@@ -122,7 +122,7 @@ class Routine extends FunctionBuilder {
 
   slotOf(cell: Code): Code {
     const { signals, cells } = this.#target.layout;
-    return add32(mul32(cell, int32(CELLS_PER_SLOT)), int32(signals - CELLS_PER_SLOT * cells));
+    return add32(mul32(cell, int32(SLOT_TO_CELL_RATIO)), int32(signals - SLOT_TO_CELL_RATIO * cells));
   }
 
   /** Converts a word to circom's format in a scratch slot, and evaluates to that slot's address. */

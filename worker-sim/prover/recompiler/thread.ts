@@ -3,20 +3,19 @@
 import { readFileSync } from "node:fs";
 import { constants, setPriority } from "node:os";
 import { parentPort, workerData } from "node:worker_threads";
-import { Unrecognized } from "./decode.ts";
 import { type Recompiled, recompile } from "./recompile.ts";
 
-export type RecompilerResponse = Recompiled | "unrecognized";
+export type RecompilerResponse = Recompiled | { readonly rejection: string };
 
-function respond(wasm: string): RecompilerResponse {
+/** Recompiling is deterministic, so any error in it is final, unlike an error in reading the file. */
+function respond(wasm: Uint8Array): RecompilerResponse {
   try {
-    return recompile(readFileSync(wasm));
+    return recompile(wasm);
   } catch (error) {
-    if (error instanceof Unrecognized) return "unrecognized";
-    throw error;
+    return { rejection: error instanceof Error ? error.message : String(error) };
   }
 }
 
 // On other systems, this would lower the priority of the entire process.
 if (process.platform === "linux") setPriority(constants.priority.PRIORITY_LOW);
-parentPort?.postMessage(respond(workerData));
+parentPort?.postMessage(respond(readFileSync(workerData)));

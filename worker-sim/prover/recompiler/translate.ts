@@ -86,7 +86,8 @@ export function frameOf({ body, parameters }: CircomFunction): Frame | undefined
     [OP.const32, ANY, OP.call, ANY, OP.set, ANY],
   );
   if (prologue === undefined) return undefined;
-  const [, variables = 0, , , temporaries = 0, bytes = 0] = prologue;
+  const [, variables = 0, , variableBytes = 0, temporaries = 0, bytes = 0] = prologue;
+  recognize(variableBytes % SLOT_BYTES === 0 && bytes % SLOT_BYTES === 0, "stack frame");
   const isTemplate = parameters === 1;
   const signals = isTemplate ? match(reader, add32(local(0), int32(4)), OP.load32, 2, 0, OP.set, ANY) : [];
   recognize(signals, "template");
@@ -142,14 +143,18 @@ class Translator {
       const [right, left] = [this.#popInteger(), this.#popInteger()];
       return opcode === OP.add32 ? plus(left, right) : times(left, right);
     }
-    if (this.#operands.length === 0) return undefined;
+    const top = this.#operands.at(-1);
+    if (top === undefined) return undefined;
     if (opcode === OP.load32) {
-      recognize(!this.#frameTermOf(this.#operands.at(-1)), "access to a slot");
+      recognize(!this.#frameTermOf(top), "access to a slot");
       return variable([evaluate(this.#popInteger()), code]);
     }
+    if (opcode !== OP.set && opcode !== OP.tee) return undefined;
+    // Constants have no cells, so their addresses mustn't become pointers.
+    recognize(this.#constantAt(top) === undefined, "pointer to a constant");
+    if (this.#frameCells.has(immediate)) return undefined;
     // Older versions of circom write `tee` as `set` and `get`.
-    const isTee = () => opcode === OP.tee || (opcode === OP.set && this.#reader.skip([OP.get, immediate]));
-    if (this.#frameCells.has(immediate) || !isTee()) return undefined;
+    if (opcode === OP.set && !this.#reader.skip(flatten(local(immediate)))) return undefined;
     return variable(tee(local(immediate), evaluate(this.#popInteger())));
   }
 
@@ -158,9 +163,6 @@ class Translator {
       const isBookkeeping = opcode === OP.load32 || opcode === OP.store32;
       recognize(isBookkeeping && !this.#frameTermOf(this.#operands.at(-2)), "access to a slot");
     }
-    // Constants have no cells, so their addresses mustn't become pointers.
-    const top = this.#operands.at(-1);
-    if (opcode === OP.set && top) recognize(this.#constantAt(top) === undefined, "pointer to a constant");
     this.#emit(code);
     if (opcode === OP.block || opcode === OP.loop || opcode === OP.if) this.#blocks.push(opcode);
     if (opcode === OP.end) this.#blocks.pop();

@@ -1,0 +1,47 @@
+// Calculates witnesses for witness.ts. Each new instance can trigger a garbage collection, so this process loads
+// no more code than a proving thread does. It responds to each message with the mean CPU time of a witness.
+
+import { execFileSync } from "node:child_process";
+import { hash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { setImmediate } from "node:timers/promises";
+import { readSignals } from "../../src/proofs/signal-input.ts";
+import type * as Calculators from "../../worker-sim/prover/calculator.ts";
+import { recompile } from "../../worker-sim/prover/recompiler/recompile.ts";
+import { processorMs } from "./cpu-time.ts";
+
+export interface Turn {
+  readonly ms: number;
+  readonly sha256: string;
+}
+
+/** The kernel counts CPU time in steps of 10 ms, so a short witness is repeated for this long. */
+const TURN_MS = 500;
+const [kind, checkout, program = "", input = "", output = ""] = process.argv.slice(2);
+
+async function prepare(): Promise<() => Uint8Array | undefined> {
+  if (kind === "C++") return () => void execFileSync(program, [input, output]);
+  const { loadCalculator }: typeof Calculators = await import(`${checkout}worker-sim/prover/calculator.ts`);
+  const calculator = await loadCalculator(readFileSync(program));
+  if (calculator === undefined) throw new Error("Calculators from circom 1 can't be recompiled.");
+  const signals = () => readSignals(JSON.parse(readFileSync(input, "utf8")), "input");
+  if (kind === "original") return () => calculator.calculate(signals());
+  const recompiled = recompile(readFileSync(program));
+  return () => calculator.calculateWith(recompiled, signals());
+}
+
+const calculate = await prepare();
+process.on("message", async () => {
+  const startMs = processorMs(process.pid);
+  for (let count = 1; ; count++) {
+    const witness = calculate();
+    await setImmediate();
+    const elapsedMs = processorMs(process.pid) - startMs;
+    if (elapsedMs < TURN_MS) continue;
+    process.send?.({
+      ms: elapsedMs / count,
+      sha256: hash("sha256", witness ?? readFileSync(output)),
+    } satisfies Turn);
+    return;
+  }
+});
