@@ -23,6 +23,12 @@ export interface OpenedExport extends Contents {
   requireCurrent(): Promise<void>;
 }
 
+/** @throws {Problem} if a file, such as the export or an archive, was passed in place of a backup directory */
+export function rejectFileAsBackup(path: string): void {
+  if (statSync(path, { throwIfNoEntry: false })?.isFile())
+    throw new Problem(`${path} is a file. Pass the backup directory, which contains ${EXPORT}.`);
+}
+
 /** @throws {Problem} if the folder has no export */
 export function exportPathIn(folder: string): string {
   const path = join(folder, EXPORT);

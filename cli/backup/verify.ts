@@ -9,7 +9,13 @@ import { print, printJson } from "../terminal/output.ts";
 import { EXPORT } from "./export-file.ts";
 import { flawOf, flawText, partPath } from "./file-copy.ts";
 import { earlierIn } from "./generations.ts";
-import { checkFiles, exportPathIn, type OpenedExport, withExport } from "./opened-backup.ts";
+import {
+  checkFiles,
+  exportPathIn,
+  type OpenedExport,
+  rejectFileAsBackup,
+  withExport,
+} from "./opened-backup.ts";
 import { flawOfServerFile, SERVER_FILE } from "./server-file.ts";
 
 /** The keys are the states in the JSON output. */
@@ -74,6 +80,7 @@ async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict>
 }
 
 export async function verify(folder: string, json: boolean): Promise<void> {
+  rejectFileAsBackup(folder);
   const check = sharedCheck();
   const verdicts: Verdict[] = [];
   async function checkAll(): Promise<void> {

@@ -11,7 +11,7 @@ import { DAY_MS } from "../../src/config/variables.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
 import type { TargetFlags } from "../connection/flags.ts";
 import { localClusters } from "../connection/running.ts";
-import { orProblem } from "../connection/errors.ts";
+import { asProblem, orProblem } from "../connection/errors.ts";
 import { clientFor, clientOptions, urlOf, urlsOf } from "../connection/target.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { installationOf, PATHS } from "../system/paths.ts";
@@ -242,7 +242,8 @@ export async function revokeToken(options: Options): Promise<void> {
   const client = connect(options);
   const { items, unchecked } = await survey(client, UNCHANGED);
   const revoking = client.tokens.revoke(name).catch((error: unknown) => {
-    if (!hasCode(error, "token-unknown") || unchecked.length === 0) throw error;
+    if (!hasCode(error, "token-unknown")) throw error;
+    if (unchecked.length === 0) throw asProblem(error);
     throw mayHaveSurvived(`${UNCHANGED}, because no token ${name} was found`, name, unchecked);
   });
   const revoked = await orAdvice(`${name} may not have been revoked`, revoking);

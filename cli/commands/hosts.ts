@@ -26,6 +26,10 @@ function originIn(text: string): string | undefined {
 function peerIn(text: string, flag: string, nth: number): Addressee {
   const [, name, rest = ""] = /^([^=]+)=(.*)$/.exec(text) ?? [];
   const url = originIn(rest);
+  if (name !== undefined && /^[\w.-]+(:\d+)?$/.test(rest))
+    throw new UsageProblem(
+      `The address of ${name} must start with https://, as in ${name}=https://${rest}${rest.includes(":") ? "" : ":9443"}.`,
+    );
   if (name === undefined || url === undefined)
     throw new UsageProblem(
       `${flag} is "${text}", but it must be a name and a URL, such as coordinator-${nth}=https://10.0.0.${nth}:9443.`,

@@ -11,7 +11,7 @@ import { Problem } from "../../process/problem.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { type ClusterChoice, wholeNumber, withChoice } from "../connection/flags.ts";
 import type { ReplicaCount } from "../connection/running.ts";
-import { runningAt } from "../connection/running.ts";
+import { installedHostAdvice, runningAt } from "../connection/running.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { warn } from "../terminal/output.ts";
 
@@ -46,7 +46,9 @@ function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): st
     .sort((a, b) => b.rank - a.rank);
   const [first] = candidates;
   if (first === undefined)
-    throw new Problem(`There are no logs yet. Start a cluster with \`${commandLine("start")}\`.`);
+    throw new Problem(
+      installedHostAdvice() ?? `There are no logs yet. Start a cluster with \`${commandLine("start")}\`.`,
+    );
   return first.logs;
 }
 

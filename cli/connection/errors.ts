@@ -4,6 +4,7 @@
  * The cluster reports what happened in words that suit any client. We add the command that helps, which we
  * choose by the error's code and never by its text.
  */
+import { existsSync } from "node:fs";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
@@ -39,6 +40,8 @@ function adviceFor(code: ClientError["code"]): string | undefined {
     case "replica-unknown":
     case "member-unknown":
       return run("cluster", "list the replicas");
+    case "group-not-empty":
+      return "To restore a cluster, or to recover lost files or proofs, see docs/disaster.md";
     default:
       return undefined;
   }
@@ -48,6 +51,12 @@ function adviceFor(code: ClientError["code"]): string | undefined {
 export function explained({ code, message }: ClientError): string {
   if (code === "unauthorized" && tokenVariable() === undefined)
     return "this cluster requires a token, so set TROIKA_TOKEN or TROIKA_TOKEN_FILE";
+  if (
+    code === "unauthorized" &&
+    tokenVariable() === "TROIKA_TOKEN" &&
+    existsSync(process.env.TROIKA_TOKEN ?? "")
+  )
+    return "TROIKA_TOKEN contains a path instead of a token. To read the token from a file, set TROIKA_TOKEN_FILE";
   const fact = printable(message).replace(/\.$/, "");
   const advice = adviceFor(code);
   return advice === undefined ? fact : `${fact}${fact.endsWith("?") ? "" : "."} ${advice}`;

@@ -8,6 +8,7 @@ import { type Running, runningCluster } from "../../process/lock.ts";
 import { Problem } from "../../process/problem.ts";
 import { isLoopback } from "../../src/api/loopback.ts";
 import { isForeignToRoot } from "../system/ownership.ts";
+import { PATHS, type Paths } from "../system/paths.ts";
 
 export const REPLICA_COUNTS = [1, 3, 5, 7] as const;
 export type ReplicaCount = (typeof REPLICA_COUNTS)[number];
@@ -43,16 +44,33 @@ export function runningAt(stateRoot: string, urls: readonly string[]): Running |
   return found?.running;
 }
 
+/** On an installed host, advice to start a local cluster would lead the operator away from the real one. */
+export function installedHostAdvice(paths: Paths = PATHS): string | undefined {
+  if (!existsSync(join(paths.units, "troika.service"))) return undefined;
+  return [
+    "Troika is installed as a service on this machine, and no local development cluster is running.",
+    "To use the installed cluster, run `sudo troika COMMAND`, or set TROIKA_URL and TROIKA_TOKEN.",
+    "To restart the host, run `sudo troika hosts install`. To stop or start it, use `sudo systemctl stop troika` or `sudo systemctl start troika`.",
+    "To read its log, run `sudo journalctl -u troika`.",
+  ].join("\n");
+}
+
 /** @throws {Problem} if no cluster is running, or several are and `replicas` does not select one */
-export function requireRunning(stateRoot: string, replicas: ReplicaCount | undefined): Running {
+export function requireRunning(
+  stateRoot: string,
+  replicas: ReplicaCount | undefined,
+  paths: Paths = PATHS,
+): Running {
   const running = clustersIn(stateRoot)
     .filter(({ name }) => replicas === undefined || Number.parseInt(name, 10) === replicas)
     .map((found) => found.running);
   const [only] = running;
   if (only === undefined) {
     const which = replicas === undefined ? "" : ` with --replicas ${replicas}`;
+    const installed = replicas === undefined ? installedHostAdvice(paths) : undefined;
     throw new Problem(
-      `No local cluster is running${which}. Start one with \`${commandLine("start")}\`, or set TROIKA_URL to use a different cluster.`,
+      installed ??
+        `No local cluster is running${which}. Start one with \`${commandLine("start")}\`, or set TROIKA_URL to use a different cluster.`,
     );
   }
   if (running.length > 1) {

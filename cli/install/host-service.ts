@@ -3,6 +3,7 @@
 import { constants, existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
 import { dirname } from "node:path";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { localUrl } from "../host-settings/public-names.ts";
 import { askOwn } from "../server/ask-host.ts";
@@ -48,7 +49,7 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
   if (ready.status === 200) return;
   const { code, detail } = JSON.parse(ready.body);
   // Waiting doesn't bring a lost database back.
-  throw code === "storage-lost" ? new Problem(`The server can't start: ${detail}.`) : new Error(detail);
+  throw code === "storage-lost" ? new Problem(sentence(String(detail))) : new Error(detail);
 }
 
 const isLink = (path: string): boolean =>

@@ -131,7 +131,9 @@ export async function planSource(
     throw new Problem(
       existsSync(directory)
         ? `${directory} is neither an invitation nor a host's directory. Pass the directory that contains invitation.json or host.json. To restore a backup, use --restore.`
-        : `${directory} doesn't exist. A successful installation deletes its invitation, so omit the directory when you rerun the installer.`,
+        : found.type === "empty"
+          ? `The directory ${directory} doesn't exist. To join a cluster, copy its invitation here first. To create a new server, omit the directory, and pass the server's DNS name or IP address with --public-name.`
+          : `${directory} doesn't exist. A successful installation deletes its invitation, so omit the directory when you rerun the installer.`,
     );
   // With production's names, a rehearsal would direct its own clients and pools to production.
   const defaults = restore?.rehearsal && { publicName: ["localhost"] };

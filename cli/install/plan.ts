@@ -74,9 +74,10 @@ async function planVariables(
   for (const variables of [host.variables, given]) requireOtherBucket(found.record?.rehearsal, variables);
   const bucket = await planBucket(paths, host, file ?? "", given);
   const isIgnored = (name: string) => bucket?.[name] === undefined && given[name] !== host.variables[name];
+  const ignored = Object.keys(given).filter(isIgnored);
   const warnings = [
-    Object.keys(given).some(isIgnored) &&
-      `on an installed server, --variables can only add its first bucket. To change other settings, edit ${paths.variables}`,
+    ignored.length > 0 &&
+      `ignored ${ignored.join(", ")} in ${file}, because on an installed server, --variables can only add its first bucket. To change other settings, edit ${paths.variables} and rerun the installer`,
     isGone && `there is no file ${file}, so the server's settings are unchanged`,
   ];
   return { bucket, warnings };

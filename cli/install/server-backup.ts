@@ -8,6 +8,7 @@ import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
+import { rejectFileAsBackup } from "../backup/opened-backup.ts";
 import { foreignEntry } from "../backup/ownership.ts";
 import { replaceFile } from "../backup/replace-file.ts";
 import { flawOfServerFile, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
@@ -57,6 +58,7 @@ function requireIntact(folder: string): void {
 }
 
 export function readServerBackup(folder: string): ServerBackup {
+  rejectFileAsBackup(folder);
   const path = join(folder, SERVER_FILE);
   if (!existsSync(join(folder, EXPORT))) {
     const remedy = existsSync(join(folder, RESTORED_FILE))

@@ -1,6 +1,7 @@
 /** Wrong credentials must not replace those of a service that works, so an installer tries them first. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
+import { isUntrusted } from "../../src/client/errors.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { type Credentials, trustAuthority } from "../tokens/credentials.ts";
 import { sentence } from "../../process/sentence.ts";
@@ -18,6 +19,11 @@ export function acceptedSession(credentials: Credentials): ReturnType<Client["se
     .catch(() => sleep(NEW_TOKEN_MS).then(() => client.session()))
     .catch((error: unknown) => {
       if (!(error instanceof ClientError)) throw error;
+      // The usual advice, NODE_EXTRA_CA_CERTS, would satisfy this check but never reach the service.
+      if (isUntrusted(error.cause))
+        throw new Problem(
+          `Cannot reach ${url}: its certificate is from an unknown CA. Add the CA's certificate to ca.pem in the token directory, even if the operating system already trusts it. Nothing was installed.`,
+        );
       const advice =
         error.code === "unauthorized" ? " Create a new token directory with `troika token --out`." : "";
       throw new Problem(`${sentence(printable(error.message))}${advice} Nothing was installed.`);

@@ -62,6 +62,8 @@ export function parseJsonText(text: string): ReturnType<typeof JSON.parse> {
     return JSON.parse(text);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
+    if (/^(export )?\w+ ?=/m.test(text) && !/^\s*[[{]/.test(text))
+      throw new SyntaxError('Found NAME=value instead of a JSON object; write {"NAME": "value"}');
     const { word, place } = unexpectedIn(text);
     if (word !== "") throw new SyntaxError(`Unexpected ${word}${place}: JSON allows only finite numbers`);
     if (!error.message.includes('"')) throw error;

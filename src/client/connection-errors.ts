@@ -33,8 +33,13 @@ function adviceForUnknownCa(): string {
   if (!process?.env?.NODE_EXTRA_CA_CERTS)
     return "Set NODE_EXTRA_CA_CERTS to the path of the CA's certificate, such as ca.pem";
   if (process.getBuiltinModule?.("tls").getCACertificates?.("extra").length > 0)
-    return "The file in NODE_EXTRA_CA_CERTS doesn't contain that CA";
+    return "The file in NODE_EXTRA_CA_CERTS doesn't contain that CA. Add its certificate to the file, even if the operating system already trusts it";
   return "NODE_EXTRA_CA_CERTS is set, but Node reads it only at startup. Set it in the shell or service that starts Node instead of in .env, and check its path";
+}
+
+/** If we connected by IP address, Node's own message leaves out the certificate's DNS names. */
+function certificateNames(error: unknown): string | undefined {
+  return Object(socketError(error)).cert?.subjectaltname?.replaceAll(/DNS:|IP Address:/g, "");
 }
 
 /** Explains why a request failed. With the request's `url`, it also suggests the right scheme. */
@@ -63,7 +68,7 @@ export function reasonOf(error: unknown, url = ""): string {
     case "certificate-dates":
       return "its certificate has expired or isn't valid yet. Renew it, or correct this machine's clock";
     case "certificate-name":
-      return `its certificate is for a different host name. Use a name that it lists (${reason})`;
+      return `its certificate is for a different host name. Use a name that it lists (${certificateNames(error) ?? reason})`;
     case "tls":
       return `the TLS connection failed (${reason ?? code})`;
     default:

@@ -55,7 +55,7 @@ export class HostMembership {
       answer?.type === "unavailable"
         ? answer
         : ({ code: "replica-unreachable", detail: "its replica is not responding" } as const);
-    return problem(code, `this host can't serve requests (${detail})`, {
+    return problem(code, `this host can't serve requests: ${detail}`, {
       retry_after_ms: 1_000,
       extra: { ready: false },
     });

@@ -200,3 +200,7 @@ test("the pool suggests --install if it is given a token directory", async () =>
   writeFileSync(at("token"), "secret");
   await expect(troika("pool", machine.root)).rejects.toThrow(`--install '${machine.root}'`);
 });
+
+test("a DNS name in place of the directory suggests --public-name", async () => {
+  expect(await withoutChange({ directory: "queue.example.com" })).toContain("--public-name");
+});

@@ -1,0 +1,98 @@
+/** An operator's common mistakes get advice that fits them. No cluster runs. */
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { checkServerIdentity } from "node:tls";
+import { afterAll, afterEach, expect, onTestFinished, test, vi } from "vitest";
+import { asProblem } from "../../cli/connection/errors.ts";
+import { requireRunning } from "../../cli/connection/running.ts";
+import { readServerBackup } from "../../cli/install/server-backup.ts";
+import { acceptedSession } from "../../cli/install/session.ts";
+import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
+import { pathsIn } from "../../cli/system/paths.ts";
+import { parseJsonText } from "../../src/api/json-file.ts";
+import { ClientError, reasonOf } from "../../src/client/errors.ts";
+import { answering, failing, scriptedServer } from "../client/scripted-server.ts";
+import { troika } from "./in-process.ts";
+
+const root = mkdtempSync(join(tmpdir(), "troika mistakes "));
+const file = join(root, "backup.jsonl");
+writeFileSync(file, "");
+afterAll(() => rmSync(root, { recursive: true }));
+afterEach(() => vi.unstubAllEnvs());
+
+const messageFor = (code: ClientError["code"]): string =>
+  String(asProblem(new ClientError({ code, status: 400, message: "rejected", retryable: false })));
+
+test("an installed host suggests sudo and systemctl instead of a local cluster", () => {
+  const paths = pathsIn(root);
+  const find = () => requireRunning(join(root, "state"), undefined, paths);
+  expect(find).toThrow("Start one");
+  mkdirSync(paths.units, { recursive: true });
+  writeFileSync(join(paths.units, "troika.service"), "");
+  expect(find).toThrow(/sudo troika.*systemctl/s);
+});
+
+test("a path in TROIKA_TOKEN is recognized, but never printed", () => {
+  vi.stubEnv("TROIKA_TOKEN_FILE", undefined);
+  vi.stubEnv("TROIKA_TOKEN", "secret");
+  expect(messageFor("unauthorized")).not.toContain("TROIKA_TOKEN_FILE");
+  vi.stubEnv("TROIKA_TOKEN", file);
+  expect(messageFor("unauthorized")).toContain("TROIKA_TOKEN_FILE");
+  expect(messageFor("unauthorized")).not.toContain(file);
+});
+
+test("an import into a used cluster points to the restore guide", () => {
+  expect(messageFor("group-not-empty")).toContain("docs/disaster.md");
+});
+
+test("a file in place of a backup directory is recognized", async () => {
+  expect(() => readServerBackup(file)).toThrow("is a file");
+  await expect(troika("backup", "--verify", file)).rejects.toThrow("is a file");
+});
+
+test.each([
+  ["10.1.2.3", "10.1.2.3:9443"],
+  ["b.example.com:7000", "b.example.com:7000"],
+])("the host address %s is completed in the advice", async (typed, complete) => {
+  const invite = troika("hosts", "invite", `coordinator-3=${typed}`, "--out", join(root, "out"));
+  await expect(invite).rejects.toThrow(`coordinator-3=https://${complete}.`);
+});
+
+test.each(["KEY=secret", "# A comment\r\nexport KEY=secret", 'key = "secret"'])(
+  "%j is recognized as assignments instead of JSON",
+  (text) => {
+    expect(() => parseJsonText(text)).toThrow('{"NAME": "value"}');
+    expect(() => parseJsonText(text)).not.toThrow("secret");
+  },
+);
+
+test("connecting by IP address shows the certificate's DNS names", async () => {
+  const { certificate } = await makeCertificate(Date.now());
+  const cause = checkServerIdentity("10.1.2.3", new X509Certificate(certificate).toLegacyObject());
+  expect(reasonOf({ cause })).toContain("localhost");
+});
+
+test("revoking an unknown token leaves no doubt about the outcome", async () => {
+  const { url } = await scriptedServer(
+    answering(200, { items: [], unchecked_hosts: [] }),
+    failing(404, "token-unknown", false),
+  );
+  const message = await troika("token", "gpu1", "--revoke", "--url", url).catch(String);
+  expect(message).toContain("token --list");
+  expect(message).not.toContain("may not");
+});
+
+test("an installer asks for an unknown CA in ca.pem, because services don't inherit the shell's variables", async () => {
+  const { key, certificate } = await makeCertificate(Date.now());
+  const server = createServer({ key, cert: certificate }).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const session = acceptedSession({ url, token: "t", authority: undefined });
+  await expect(session).rejects.toThrow("ca.pem in the token directory");
+}, 30_000);
