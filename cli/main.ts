@@ -1,12 +1,12 @@
 /** Runs the command line. Expected errors are shown without a stack trace. */
 
 import { getDefaultAutoSelectFamilyAttemptTimeout, setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
-import { resolveSynonyms } from "./commands/synonyms.ts";
 import manifest from "../package.json" with { type: "json" };
 import { INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
 import { DISTANT_CONNECTION } from "../src/client/node-fetch.ts";
 import { printable } from "../src/telemetry/printable.ts";
+import { resolveSynonyms } from "./commands/synonyms.ts";
 import { createPoolProgram, createProgram, run, usageOf } from "./program.ts";
 
 // npm runs a script in the root of the clone, but files are named relative to the directory of the caller.

@@ -1,12 +1,12 @@
 /** The list of commands. Each is defined beside its handler, and only the one that is called is loaded, because loading takes most of a short command's time. */
 import { join } from "node:path";
-import { usageMistake } from "./commands/usage-mistake.ts";
 import { Command, CommanderError, Option } from "commander";
 import { ARCHIVED, INSTALLATION } from "../process/installation.ts";
 import { Problem, UsageProblem } from "../process/problem.ts";
 import { VERSION } from "../src/config/version.ts";
 import { EXAMPLES } from "./commands/examples.ts";
 import { withFlagName } from "./commands/flag-errors.ts";
+import { usageMistake } from "./commands/usage-mistake.ts";
 import { asProblem } from "./connection/errors.ts";
 import { releaseUploads } from "./connection/uploads.ts";
 

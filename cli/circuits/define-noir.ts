@@ -3,9 +3,9 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import { mkdtemp, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { usableCores } from "../../process/cgroup.ts";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { usableCores } from "../../process/cgroup.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { statementOf, vkHash } from "../../src/proofs/registered/index.ts";

@@ -1,12 +1,12 @@
 /** Reads one input, as the user wrote it: the fields of the circuit, or a whole request with `input` in it. */
 import { existsSync, readFileSync } from "node:fs";
-import { shellWord } from "../terminal/output.ts";
+import { Problem, UsageProblem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
-import { Problem, UsageProblem } from "../../process/problem.ts";
 import { parseToml } from "../../process/toml.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
+import { shellWord } from "../terminal/output.ts";
 
 class InputIsArray extends SyntaxError {}
 

@@ -5,8 +5,8 @@ import { exportTo } from "../backup/export.ts";
 import { type BackupFlags, backUp } from "../backup/folder.ts";
 import { abandon, type ImportFlags, importFrom } from "../backup/import.ts";
 import { verify } from "../backup/verify.ts";
-import { wholeNumber, withTarget } from "../connection/flags.ts";
 import { orProblem } from "../connection/errors.ts";
+import { wholeNumber, withTarget } from "../connection/flags.ts";
 import { readRecord } from "../hosts/record.ts";
 import { installationOf } from "../system/paths.ts";
 

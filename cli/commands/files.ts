@@ -1,12 +1,12 @@
 /** `files`: lists and deletes the files of the cluster's store. */
 import type { Command } from "commander";
-import { sentence } from "../../process/sentence.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import type { ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
-import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { explained } from "../connection/errors.ts";
+import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson, table } from "../terminal/output.ts";
 import { megabytes } from "../terminal/progress.ts";

@@ -1,14 +1,14 @@
 /** `troika init`: writes the files with which a project of the user's runs and deploys the Worker of the package. */
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { sentence } from "../../process/sentence.ts";
-import { describeError } from "../../process/system-error.ts";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
 import { addIgnored } from "../../process/files/git-ignore.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { warnOfOtherConfiguration } from "../project/other-configuration.ts";
 import {
   CONFIGURATION,

@@ -1,11 +1,11 @@
 /** Changes one task, or all that match a filter. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
-import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { changeAll } from "../tasks/change-all.ts";
+import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { wholeId } from "../tasks/task-id.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";

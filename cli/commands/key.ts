@@ -1,10 +1,10 @@
 /** `key`: makes the key pair for sealed tasks. */
 import { existsSync } from "node:fs";
-import { sentence } from "../../process/sentence.ts";
-import { describeWriteError } from "../../process/system-error.ts";
 import { rm, writeFile } from "node:fs/promises";
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeWriteError } from "../../process/system-error.ts";
 import { newIdentity } from "../../src/client/age.ts";
 import { readIdentityFile } from "../../worker-sim/sealed/identity-file.ts";
 import { print, printJson } from "../terminal/output.ts";

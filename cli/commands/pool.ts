@@ -1,12 +1,13 @@
 /** `pool`: runs a worker pool. Each of its variables has a flag, which takes precedence. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { type Command, Option } from "commander";
 import { SettingProblem, UsageProblem } from "../../process/problem.ts";
 import { type ClusterChoice, withChoice } from "../connection/flags.ts";
 import { localClusters, requireRunning, trusted } from "../connection/running.ts";
 import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { shellWord } from "../terminal/output.ts";
 
 /** The token itself has no flag, because arguments are visible in the process list. */

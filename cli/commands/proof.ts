@@ -1,9 +1,9 @@
 /** `proof`: prints the proof of a task or its calldata, or saves it. */
 
 import { type Command, Option } from "commander";
-import { endedStatuses } from "../../src/api/constants.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
+import { endedStatuses } from "../../src/api/constants.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { commandFor, saveOrExplain } from "../submit/result.ts";

@@ -2,8 +2,8 @@
 
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { commandLine } from "../../process/installation.ts";
 import type { Command } from "commander";
+import { commandLine } from "../../process/installation.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { readInput } from "../circuits/input.ts";
 import { type TargetFlags, withTarget, withTimeout } from "../connection/flags.ts";

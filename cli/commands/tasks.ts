@@ -1,12 +1,12 @@
 /** `tasks`: shows the newest tasks, or one with its attempts. */
 
 import type { Command } from "commander";
-import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { headline } from "../../src/api/headline.ts";
 import type { List, TaskView } from "../../src/api/tasks.ts";
 import type { Client, TaskFilter } from "../../src/client/client.ts";
 import { type TargetFlags, wholeNumber, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
+import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { errorWithCause, reproduceHint } from "../tasks/task-error.ts";
 import { TASK_ARGUMENT, wholeId } from "../tasks/task-id.ts";
 import { relativesOf, relativesReader, treeRows } from "../tasks/task-tree.ts";

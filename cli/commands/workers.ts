@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { LIST } from "./synonyms.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import type { Client } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
@@ -8,6 +7,7 @@ import { workerTable } from "../cluster/worker-table.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { print, printJson } from "../terminal/output.ts";
+import { LIST } from "./synonyms.ts";
 
 async function allWorkers(client: Client): Promise<readonly WorkerView[]> {
   const workers: WorkerView[] = [];

@@ -1,10 +1,10 @@
 /** Files on the command line: `name=PATH`, and uploads and downloads that show their progress. */
 import { statSync } from "node:fs";
-import { sentence } from "../../process/sentence.ts";
-import { describeError } from "../../process/system-error.ts";
 import { homedir } from "node:os";
 import { InvalidArgumentError } from "commander";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { type Client, ClientError, type StoredFile, type UploadOptions } from "../../src/client/index.ts";
 import { FILE_NAME } from "../../src/proofs/systems/fields.ts";
 import { reportingTo, withProgress } from "../terminal/progress.ts";

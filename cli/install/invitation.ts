@@ -5,12 +5,12 @@ import * as z from "zod";
 import { GITIGNORE } from "../../process/files/git-ignore.ts";
 import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import { NODE_ID } from "../../src/api/members.ts";
 import { jsonText, oldCluster, pendingJoin } from "../hosts/record.ts";
 import { asOwnerOf } from "../system/ownership.ts";
 import { warn } from "../terminal/output.ts";
 import { createFolder } from "../tokens/token-out.ts";
-import { describeError } from "../../process/system-error.ts";
 
 const FILE = "invitation.json";
 const name = z.string().regex(NODE_ID);

@@ -1,10 +1,10 @@
 /** Deletes the versions that other release archives have left next to this one, unless something still uses them. */
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { describeError } from "../../process/system-error.ts";
 import { requireProtected } from "../system/ownership.ts";
 import { pathsIn } from "../system/paths.ts";
 import { print, warn } from "../terminal/output.ts";
-import { describeError } from "../../process/system-error.ts";
 
 /** Only a release archive creates such a name. The Node that other installers copy is in `lib/troika`, which doesn't match. */
 const VERSION_DIRECTORY = /^troika-\d+\.\d+\.\d+(-[\w.]+)?-(x64|arm64)-[\da-f]{8}$/;

@@ -4,9 +4,9 @@
  */
 
 import { commandLine } from "../../process/installation.ts";
+import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
-import { Problem } from "../../process/problem.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { headline } from "../../src/api/headline.ts";
 import { NAME_CHARACTERS_MAX } from "../../src/api/tasks.ts";

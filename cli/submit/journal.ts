@@ -4,10 +4,10 @@
  */
 
 import { readFile, rename, writeFile } from "node:fs/promises";
-import { sentence } from "../../process/sentence.ts";
-import { describeError } from "../../process/system-error.ts";
 import { dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";

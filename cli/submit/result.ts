@@ -1,19 +1,19 @@
 /** Writes the result of one task, with what a verifier needs beside it. */
 
 import { mkdir, rm, stat } from "node:fs/promises";
-import { sentence } from "../../process/sentence.ts";
-import { describeError } from "../../process/system-error.ts";
 import { dirname, join } from "node:path";
 import { writeWhole } from "../../process/files/write-whole.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
+import { describeError } from "../../process/system-error.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";
 import { openFile } from "../../src/client/sealed-files.ts";
 import { bbFiles } from "../../src/proofs/systems/noir/format.ts";
-import type { TargetFlags } from "../connection/flags.ts";
 import { orProblem } from "../connection/errors.ts";
+import type { TargetFlags } from "../connection/flags.ts";
 import { DiskProblem, transfer } from "../connection/transfers.ts";
 import { shellWord, warn } from "../terminal/output.ts";
 import { type IdentityFlag, identitiesOf } from "./sealing.ts";

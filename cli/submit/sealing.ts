@@ -1,9 +1,9 @@
 /** `submit --seal`: makes the bodies of sealed tasks. */
 
 import { type Command, Option } from "commander";
-import { describeError } from "../../process/system-error.ts";
 import { commandLine } from "../../process/installation.ts";
 import { Problem, UsageProblem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
 import { type Identities, isRecipient } from "../../src/client/age.ts";
 import type { Client, StoredFile } from "../../src/client/index.ts";

@@ -1,5 +1,5 @@
-import type { Client } from "../../src/client/index.ts";
 import { commandLine } from "../../process/installation.ts";
+import type { Client } from "../../src/client/index.ts";
 
 /** A pool needs up to ten seconds to see a new circuit. */
 export const WORKER_MISSING_MS = 12_000;

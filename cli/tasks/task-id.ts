@@ -1,8 +1,9 @@
 /** Finds the task that a short id stands for, as the dashboard shows it. */
+
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { taskStatuses } from "../../src/api/constants.ts";
 import { ignoring } from "../../src/client/errors.ts";
-import { commandLine } from "../../process/installation.ts";
 import type { Client } from "../../src/client/index.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 

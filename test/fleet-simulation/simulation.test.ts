@@ -1,6 +1,6 @@
 /** A few dozen seeds of the fleet simulator. `npm run trial -- fleet` runs more. */
 import { expect, test } from "vitest";
-import { scenarioOf, withFinalising, OLDER_SCHEDULING_RULES } from "./scenario.ts";
+import { OLDER_SCHEDULING_RULES, scenarioOf, withFinalising } from "./scenario.ts";
 import { simulate } from "./simulation.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, scenarioFrom } from "./stories.ts";
 

@@ -1,6 +1,5 @@
 /** The pool's decisions, one at a time. test/fleet has them in real pools. */
 import { expect, test } from "vitest";
-import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 import {
   afterDirective,
   afterRefusal,
@@ -10,6 +9,7 @@ import {
   prefetchDepth,
   startsUnasked,
 } from "../../worker-sim/pool/decisions.ts";
+import { ProverError } from "../../worker-sim/prover/prover-error.ts";
 
 test.each([
   "called `Result::unwrap()` on an `Err` value: AllocError",

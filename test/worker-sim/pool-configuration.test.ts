@@ -1,6 +1,7 @@
 /** What the environment tells a pool, and that a wrong value is one sentence with name, value and what is allowed. */
-import { usableCores } from "../../process/cgroup.ts";
+
 import { expect, test } from "vitest";
+import { usableCores } from "../../process/cgroup.ts";
 import { UsageProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";

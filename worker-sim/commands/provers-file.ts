@@ -4,13 +4,13 @@
  */
 
 import { readFileSync } from "node:fs";
-import { nearMiss } from "../../src/config/near-miss.ts";
-import { describeError } from "../../process/system-error.ts";
 import { dirname, resolve } from "node:path";
 import * as z from "zod";
 import { SettingProblem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { parseJson } from "../../src/api/json-file.ts";
+import { nearMiss } from "../../src/config/near-miss.ts";
 import type { AllowedHosts } from "../artifacts/hosts.ts";
 import { servedCircuits } from "../prover/prover.ts";
 import { gpusIn } from "./machine-locks.ts";

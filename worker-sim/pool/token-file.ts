@@ -1,8 +1,8 @@
 /** Reads the pool's token from a file, so that the token can be rotated while the pool runs. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { describeError } from "../../process/system-error.ts";
 import { SettingProblem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import { decodeText } from "../../src/api/json-file.ts";
 
 function read(path: string): string {

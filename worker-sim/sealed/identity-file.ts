@@ -1,7 +1,7 @@
 /** The file with the secret keys that open sealed tasks or results. */
 import { readFile } from "node:fs/promises";
-import { describeError } from "../../process/system-error.ts";
 import { SettingProblem } from "../../process/problem.ts";
+import { describeError } from "../../process/system-error.ts";
 import { type Identities, parseIdentities } from "../../src/client/age.ts";
 
 /**

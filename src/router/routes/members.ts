@@ -12,11 +12,11 @@ import {
 import { problem } from "../../api/problem.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import type { Change } from "../../protocol/rpc.ts";
+import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { withClientUrls } from "../client-urls.ts";
 import { differingStores } from "../differing-stores.ts";
 import { storeRefusals, withRefusals } from "../file-store.ts";
 import { ANSWER_MS, hostWarnings, toleranceOf } from "../overview.ts";
-import { RULES_VERSION } from "../../state-machine/rules.ts";
 import { json } from "../reply.ts";
 import {
   createRoute,

@@ -4,9 +4,9 @@
  */
 import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { numbersIn, RESERVED_ROWS, TARGETS, type Target } from "../../../src/proofs/systems/noir/format.ts";
 import { symbolicLink } from "../../artifacts/links.ts";
 import { asMissingFiles } from "../missing-files.ts";
-import { numbersIn, RESERVED_ROWS, TARGETS, type Target } from "../../../src/proofs/systems/noir/format.ts";
 import { execute } from "../native-program.ts";
 import { ProverError } from "../prover-error.ts";
 import { bbPath } from "./packages.ts";

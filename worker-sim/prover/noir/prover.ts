@@ -1,6 +1,7 @@
 /** Proves Noir programs: a thread calculates the witness with noir_js, and the native bb makes the proof. */
-import { usableCores } from "../../../process/cgroup.ts";
+
 import { join } from "node:path";
+import { usableCores } from "../../../process/cgroup.ts";
 import {
   BB_FORMAT,
   hexOf,
