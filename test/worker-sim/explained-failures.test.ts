@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { tryEntry } from "../../cli/commands/pool-try.ts";
 import { seal } from "../../src/client/sealed.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
+import { FAILING_FROM } from "../../src/state-machine/records.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
@@ -104,7 +105,7 @@ test("a failed constraint points to pool --try, which prints log() and saves onl
 
 test("tasks of an old wasm with a new zkey fail as wasm-mismatch, even when sealed", async () => {
   const sealed = await seal("stale", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
-  const bodies = [sealed, ...[4, 5, 6].map((s) => ({ input: { p: 2, s } }))];
+  const bodies = [sealed, ...Array.from({ length: FAILING_FROM }, (_, n) => ({ input: { p: 2, s: n + 4 } }))];
   for (const task of await Promise.all(bodies.map((body) => finished("stale", body))))
     expect(task).toMatchObject({
       status: "failed",
