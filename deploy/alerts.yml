@@ -205,10 +205,10 @@ groups:
           runbook: "docs/troubleshooting.md, One replica down"
       - alert: TroikaCertificateExpires
         # 0 means that there is no certificate.
-        expr: min by (node) (troika_certificate_expiry_seconds > 0) - time() < 30 * 86400
+        expr: min by (node) (troika_certificate_expiry_seconds > 0) - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The host certificate of {{ $labels.node }} expires in less than 30 days"
+          summary: "The host certificate of {{ $labels.node }} expires in less than 14 days"
           runbook: "docs/security.md, Certificates"
       - alert: TroikaSettingDiffers
         # Allows time to roll out a change one host at a time.

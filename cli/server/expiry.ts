@@ -4,7 +4,7 @@ import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { DAY_MS } from "../../src/config/variables.ts";
 
-const WARNING_MS = 30 * DAY_MS;
+const WARNING_MS = 14 * DAY_MS;
 
 /** Returns milliseconds since 1970. In a chain, the certificate that expires first counts. */
 export function expiryOf(path: string): number {

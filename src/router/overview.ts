@@ -13,8 +13,8 @@ import type { RequestContext } from "./route.ts";
 
 /** The timeout is long enough for an object that has to be loaded, far from the viewer. */
 export const ANSWER_MS = 2_000;
-/** The overview warns this long before the certificate of a host expires. */
-const CERTIFICATE_WARNING_MS = 30 * 86_400_000;
+/** Warn this long before a certificate expires. Certbot renews earlier, so a routine renewal causes no warning. */
+const CERTIFICATE_WARNING_MS = 14 * 86_400_000;
 
 export async function readOverview({
   cluster,

@@ -495,14 +495,14 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaCertificateExpires",
-    when: "two certificates expire in 29 days",
-    series: replicas("troika_certificate_expiry_seconds", 29 * DAY_S, 29 * DAY_S, 800 * DAY_S),
+    when: "two certificates expire in 13 days",
+    series: replicas("troika_certificate_expiry_seconds", 13 * DAY_S, 13 * DAY_S, 800 * DAY_S),
     after_s: 0,
     alerts: 2,
   },
   {
     alert: "TroikaCertificateExpires",
-    when: "one expires in 31 days, and the others do not exist",
-    series: replicas("troika_certificate_expiry_seconds", 31 * DAY_S, 0, 0),
+    when: "one expires in 15 days, and the others do not exist",
+    series: replicas("troika_certificate_expiry_seconds", 15 * DAY_S, 0, 0),
   },
 ];

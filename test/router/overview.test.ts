@@ -19,8 +19,8 @@ const TROIKA_TOKENS = JSON.stringify(
 const DAY_MS = 86_400_000;
 /** By replica. Their hosts got their certificates at different times. */
 const CERTIFICATES: Readonly<Record<string, string>> = {
-  "coordinator-1": new Date(Date.now() + 29 * DAY_MS).toISOString(),
-  "coordinator-2": new Date(Date.now() + 31 * DAY_MS).toISOString(),
+  "coordinator-1": new Date(Date.now() + 13 * DAY_MS).toISOString(),
+  "coordinator-2": new Date(Date.now() + 15 * DAY_MS).toISOString(),
 };
 
 function answerOf(name: string, term: number, tokens_digest?: string): Answer<ReplicaReport> {
@@ -146,7 +146,7 @@ test("a limited prover sees neither other circuits, nor their number, nor the er
   expect((await limitedView({ secret: { ...BUSY, waiting: 0 } })).circuits_omitted).toBeUndefined();
 });
 
-test("it warns 30 days before a certificate expires, also if its host does not have the leader", async () => {
+test("it warns 14 days before a certificate expires, also if its host does not have the leader", async () => {
   const { warnings } = await overview("operator");
   const day = CERTIFICATES["coordinator-1"]?.slice(0, 10);
   expect(warnings).toEqual([expect.stringContaining(`coordinator-1 expires on ${day}`)]);
