@@ -145,6 +145,14 @@ export const recompiler: readonly Mutation[] = [
     killer: test(DIFFERENTIAL, "rejects %s"),
   },
   {
+    id: "recompiled-self-power",
+    fault: "the result of `x ** x` depends on which calculator ran",
+    file: "worker-sim/prover/recompiler/routines.ts",
+    before: 'fn.delegate("**", SCRATCH.left);',
+    after: 'fn.delegate("**");',
+    killer: EDGES,
+  },
+  {
     id: "recompiled-tags-cancel",
     fault: "the difference of two large elements is the difference of their addresses",
     file: "worker-sim/prover/recompiler/fast-paths.ts",

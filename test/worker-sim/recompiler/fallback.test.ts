@@ -185,6 +185,7 @@ test("witness files and unverified proofs always come from the original calculat
   expect(readFileSync(witness).at(-32)).toBe(SILENTLY_WRONG);
   expect(await usesTwin({ files: circuitFiles("mul", { protocol: "fflonk", curve: "bn128" }) })).toBe(false);
   expect(await usesTwin({ original_wasm: true })).toBe(false);
+  expect(await usesTwin()).toBe(true);
 });
 
 test("a recompiled calculator is dropped when proofs need its memory, and rebuilt only once there is enough", async () => {

@@ -15,6 +15,12 @@ const EXPRESSIONS = [
   ...["inPlace(x, y)", "leftovers(x, y)", "copies(x, y, i % 19)"],
 ];
 
+/** circom converts operands in place, so it can matter whether both are the same variable. */
+const ALIASED = [...BINARY_OPERATORS, ...DIVISIONS].flatMap((operator) => [
+  `v[0] ${operator} v[0]`,
+  `v[1] ${operator} v[a[0] & 1]`,
+]);
+
 /** An input of 1 or 2 for `failure` divides by zero, and 3 fails an assertion. */
 export const OPERATORS_CIRCUIT = `pragma circom 2.1.0;
   function inPlace(x, y) { var old = x; x = x * x; y = x - y; x = x ** 3; y = y >> 70; x = x; return old + x + y; }
@@ -29,10 +35,12 @@ export const OPERATORS_CIRCUIT = `pragma circom 2.1.0;
   }
   template Main() {
     signal input a[${PAIRS}], b[${PAIRS}], failure;
-    signal output out[${PAIRS}][${EXPRESSIONS.length}], last;
+    signal output out[${PAIRS}][${EXPRESSIONS.length}], aliased[${ALIASED.length}], last;
     var table[3] = [7, -1, 3 ** 150];
     last <-- 1 \\ (failure - 1) + 1 % (failure - 2);
     assert(failure != 3);
+    var v[2], nonzero = a[0] + !a[0];
+    ${ALIASED.map((expression, j) => `v[0] = nonzero; v[1] = v[0] ** 1; aliased[${j}] <-- ${expression};`).join("\n")}
     for (var i = 0; i < ${PAIRS}; i++) {
       var x = a[i], y = b[i], z = b[i] + !b[i];
       ${EXPRESSIONS.map((expression, j) => `out[i][${j}] <-- ${expression};`).join("\n")}

@@ -84,6 +84,7 @@ export const shrU = instruction(0x88);
 
 export const add32 = instruction(OP.add32);
 export const mul32 = instruction(OP.mul32);
+export const eq32 = instruction(0x46);
 export const both = instruction(0x71);
 export const either = instruction(0x72);
 /** Keeps the low 32 bits. */

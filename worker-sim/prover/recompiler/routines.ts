@@ -84,7 +84,7 @@ const CELLS_PER_BLOCK = 8;
 /** circom's header for a slot whose limbs aren't in Montgomery form. */
 const LONG_HEADER = 1n << 63n;
 
-type RoutineName = Operation | "copyArray" | "product" | "inverse" | "toCircom" | "fromCircom";
+type RoutineName = Operation | "selfPower" | "copyArray" | "product" | "inverse" | "toCircom" | "fromCircom";
 
 /** What generated code needs to know about the module around it. */
 export interface Target {
@@ -131,9 +131,9 @@ class Routine extends FunctionBuilder {
   }
 
   /** Returns the result of circom's own operator. */
-  delegate(operator: Operator): void {
+  delegate(operator: Operator, rightSlot = SCRATCH.right): void {
     const result = this.slotOf(this.scratchCell(SCRATCH.result));
-    const right = isUnary(operator) ? [] : this.toCircom(b, SCRATCH.right);
+    const right = isUnary(operator) ? [] : this.toCircom(b, rightSlot);
     this.emit(this.callLibrary(OPERATORS[operator], result, this.toCircom(a, SCRATCH.left), right));
     this.return(this.call("fromCircom", widen(result)));
   }
@@ -257,6 +257,15 @@ function power(fn: Routine): void {
   fn.return(fn.call("copy", result));
 }
 
+/**
+ * Computes `x ** x` where both operands are the same slot. circom gets that wrong, because converting the exponent
+ * in place also takes the base out of Montgomery form. A task's result mustn't depend on which calculator ran, so
+ * we let circom make the same mistake.
+ */
+function selfPower(fn: Routine): void {
+  fn.delegate("**", SCRATCH.left);
+}
+
 function leftShift(fn: Routine): void {
   fn.if(geU(b, FIELD_BITS), () => fn.delegate("<<"));
   const shifted = shiftLeft(fn, unpack(fn, a), b);
@@ -337,6 +346,7 @@ const SLOW_PATHS: Record<RoutineName, SlowPath | undefined> = {
   toIndex: (fn) => fn.return(widen(fn.callLibrary(LIBRARY.toInt, fn.toCircom(a, SCRATCH.left)))),
   product: (fn) => fn.returnElement(fieldProduct(fn, ...operands(fn))),
   inverse: (fn) => fn.returnElement(fieldInverse(fn, unpack(fn, a))),
+  selfPower,
   copyArray,
   toCircom,
   fromCircom,

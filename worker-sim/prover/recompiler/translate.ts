@@ -19,6 +19,7 @@ import {
   type Code,
   call,
   choose,
+  eq32,
   int32,
   int64,
   type Local,
@@ -184,15 +185,21 @@ class Translator {
 
   #translateOperator(operator: Operator): void {
     const liveResults = this.#operands.filter(({ result }) => result !== undefined);
-    const right = isUnary(operator) ? undefined : this.#wordOf(this.#pop());
-    const left = this.#wordOf(this.#pop());
+    const rightSlot = isUnary(operator) ? undefined : this.#pop();
+    const leftSlot = this.#pop();
+    const [left, right] = [this.#wordOf(leftSlot), rightSlot && this.#wordOf(rightSlot)];
     const slot = this.#popInteger();
     const [pointer, ...indexes] = slot.terms;
     recognize(pointer?.factor === 1 && indexes.length === 0 && isPure(slot), "destination of an operator");
     // We read an operand earlier than circom does, which is equivalent only if nothing overwrites it meanwhile.
     recognize(!liveResults.some(({ offset }) => offset === slot.offset), "reuse of a temporary");
     const cell = this.#cellOf(slot);
-    const word = this.#apply(operator, left, right, addressOf(cell));
+    let word = this.#apply(operator, left, right, addressOf(cell));
+    if (operator === "**" && rightSlot) {
+      // Evaluating the addresses twice only stores the same temporary values again.
+      const selfPower = callRoutine(this.#target, "selfPower")(left, right ?? UNUSED, addressOf(cell));
+      word = choose(eq32(evaluate(leftSlot), evaluate(rightSlot)), selfPower, word);
+    }
     const stored = [set(this.#a, word), store(cell.base, cell.offset, this.#a)];
     // circom normally pushes the same address again, for whatever uses the result.
     if (this.#reader.skip(flatten(add32(pointer.code, int32(slot.offset)))))
