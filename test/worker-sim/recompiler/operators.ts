@@ -18,7 +18,8 @@ const EXPRESSIONS = [
 /** circom converts operands in place, so it can matter whether both are the same variable. */
 const ALIASED = [...BINARY_OPERATORS, ...DIVISIONS].flatMap((operator) => [
   `v[0] ${operator} v[0]`,
-  `v[1] ${operator} v[a[0] & 1]`,
+  // circom 2.2 copies the exponent of `x ** x`, except in the condition of a ternary.
+  `(v[1] ${operator} v[a[0] & 1]) & 1 ? 1 : 0`,
 ]);
 
 /** An input of 1 or 2 for `failure` divides by zero, and 3 fails an assertion. */
