@@ -45,7 +45,11 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   const client = clientFor(flags);
   if (id !== undefined) {
     const task_id = await wholeId(client, id);
+    // Retrying is idempotent, so its response doesn't show whether the task was already waiting.
+    const before = action === "retry" && !json ? await client.tasks.get(task_id) : undefined;
     const changed = await client.tasks[action](task_id);
+    if (before?.status === "pending")
+      return print(`Task ${task_id} is already in the queue, waiting for a worker.`);
     return json
       ? printJson(changed ?? { task_id, deleted: true })
       : print(`Task ${task_id} was ${DONE[action]}.`);

@@ -68,6 +68,8 @@ const LOCAL = "local";
 /** A task's id, or its short form. */
 const TASK_ID = /^[0-9a-f]{8}(?:-[0-9a-f-]{27}|(?:…|\.\.\.)[0-9a-f]+)$/i;
 
+const SHELL_OPERATOR = /^(?:2?>>?|2>&1|<|\|\|?|&&)$/;
+
 const SILENCE_MS = 2_000;
 
 const EFFECTS = {
@@ -333,6 +335,11 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     interrupted.signal.throwIfAborted();
     if (!(error instanceof ProverError)) throw error;
     if (began_ms !== undefined) report(began_ms, error.measured);
+    const operator = command?.run.find((word) => SHELL_OPERATOR.test(word));
+    if (operator !== undefined)
+      warn(
+        `Commands run without a shell, so "${operator}" is passed as an ordinary argument. To use shell syntax, put the command in a script.`,
+      );
     throw failureProblem(error);
   } finally {
     for (const part of [prover, threads, cache]) await part.close();

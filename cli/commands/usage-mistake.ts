@@ -3,6 +3,8 @@ import type { Command, CommanderError } from "commander";
 import { sentence } from "../../process/sentence.ts";
 import { nearMiss } from "../../src/config/near-miss.ts";
 
+const USE_FILTER = "To select several tasks, use a filter such as --tag or --status.";
+
 /** Commander treats an unknown subcommand as an argument if the command also works without one. */
 function unknownSubcommand(called: Command): string | undefined {
   const [verb = "-"] = called.args;
@@ -19,6 +21,8 @@ function adviceOnFlags(called: Command): string {
   if (called.parent === null && called.commands.length > 0) return "Put a command's flags after its name.";
   const argument = called.registeredArguments.find((one) => called.args.includes(`--${one.name()}`));
   if (argument !== undefined) return `Pass the ${argument.name()} as an argument, without a flag.`;
+  if (called.args.includes("--all") && called.options.some(({ long }) => long === "--expected-count"))
+    return USE_FILTER;
   const flags = called
     .createHelp()
     .visibleOptions(called)
@@ -30,8 +34,9 @@ function adviceOnExtraArguments({ args, options }: Command): string {
   const accepts = (flag: string): boolean => options.some(({ long }) => long === flag);
   if (args.some((word) => /^\{|^\w+:(?![/\d])/.test(word)))
     return "Put JSON in single quotes, so that the shell doesn't split it.";
+  if (accepts("--zkey")) return "Pass each file with its flag, as in --wasm FILE --zkey FILE.";
   if (accepts("--each")) return "To submit several inputs, pass their directory to --each.";
-  return accepts("--status") ? "To select several tasks, use a filter such as --tag or --status." : "";
+  return accepts("--status") ? USE_FILTER : "";
 }
 
 export function usageMistake({ code, message }: CommanderError, called: Command): string {

@@ -30,8 +30,10 @@ export function wholeNumber(flag: string, min: number, max: number, unit?: strin
   return (text) => {
     const value = Number(text);
     if (/^-?\d+$/.test(text) && value >= min && value <= max) return value;
+    const showsMax = max < Number.MAX_SAFE_INTEGER || value > max;
+    const range = showsMax ? ` from ${min} to ${max}` : `, ${min} or greater`;
     throw new UsageProblem(
-      `--${flag} is "${text}", but it must be a whole number${unit ? ` of ${unit}` : ""} from ${min} to ${max}.`,
+      `--${flag} is "${text}", but it must be a whole number${unit ? ` of ${unit}` : ""}${range}.`,
     );
   };
 }

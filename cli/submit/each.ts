@@ -71,7 +71,7 @@ interface RunParts {
 /** So many submissions are enough for the leader to write several together. */
 const SUBMISSIONS_AT_ONCE = 8;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
-const GOES_ON = "The submitted tasks keep running. Rerun the same command to resume.";
+const GOES_ON = "Any tasks that were already submitted keep running. Rerun the same command to resume.";
 const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 10_000 };
 /** The files of an erased input leave the store within this time. */
 const ERASURE_MS = 20_000;

@@ -77,6 +77,10 @@ function addParent(text: string, before: Labels = {}): Labels {
     throw new UsageProblem(
       "--after must be NAME=TASK_ID, where NAME consists of lowercase letters, digits, - and _.",
     );
+  if (id.includes(","))
+    throw new UsageProblem(
+      "--after takes one parent. Repeat it for each, as in --after left=ID --after right=ID.",
+    );
   if (Object.hasOwn(before, name))
     throw new UsageProblem(`--after uses the name ${name} twice. Give each parent a different name.`);
   return { ...before, [name]: id };

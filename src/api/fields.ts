@@ -141,6 +141,8 @@ export type SchemasOf<Record, Hidden extends keyof Record = never> = {
 
 /** Recognizes what JavaScript puts in a URL when a program passes something other than the ID. */
 function taskIdMessage(given: unknown): string {
+  if (typeof given === "object" && given !== null && !Array.isArray(given))
+    return "must be a UUID, not an object; await the submission, and pass the task_id field of its response";
   const wrong = /^(undefined|null|\[object (Object|Promise)\])$/.exec(typeof given === "string" ? given : "");
   if (wrong === null) return "must be a UUID";
   return `must be a UUID, but is ${wrong[0]}; await the submission, and pass the task_id field of its response`;

@@ -70,7 +70,10 @@ function typeMessage({
     const advice = isFilePath ? "; upload the file first, and pass the result" : "";
     return `must be an object like ${outline(inst as z.core.$ZodType)}${advice}`;
   }
-  if (Array.isArray(input)) return `must be ${type}, not a list`;
+  if (Array.isArray(input)) {
+    const hasItems = expected === "object" && "items" in ((inst as z.ZodObject | undefined)?.shape ?? {});
+    return `must be ${type}, not a list${hasItems ? '; wrap the list in {"items": […]}' : ""}`;
+  }
   return `must be ${type}${typeof input === "string" ? ", not a string" : ""}`;
 }
 

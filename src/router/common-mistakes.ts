@@ -13,7 +13,7 @@ const BODY_MISTAKES: readonly (readonly [pattern: RegExp, message: string])[] = 
   ],
   [
     /^--.*\r\ncontent-disposition:/i,
-    "it is a multipart form; send the JSON itself, with curl's -d instead of -F",
+    "it is a multipart form; send the JSON itself, with curl's -d instead of -F, or see POST /api/v1/files at /docs to upload a file",
   ],
   [/^[\w%][\w%.[\]-]*=/, "it is form-encoded; send a JSON object instead"],
   [

@@ -62,6 +62,13 @@ function adviceForPath(pathname: string, path: string): string {
   return meant === undefined ? "" : `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
 }
 
+function adviceForMethod(method: string, path: string): string {
+  if ((method === "PATCH" || method === "PUT") && /^\/api\/v1\/tasks\/[\da-f-]{36}$/i.test(path))
+    return "; a task can't be edited, but you can cancel it and submit a new one";
+  const meant = method === "POST" || method === "PUT" ? creatingRoute(path, ordered) : undefined;
+  return meant === undefined ? "" : `; did you mean ${meant}?`;
+}
+
 /** 405 if the path has routes for other methods, and 404 otherwise. */
 function noRoute(given: string, pathname: string, path: string): Problem {
   const methods = new Set(table.flatMap(({ method, pattern }) => (pattern.test(path) ? [method] : [])));
@@ -72,8 +79,7 @@ function noRoute(given: string, pathname: string, path: string): Problem {
   }
   if (methods.has("GET")) methods.add("HEAD");
   const allow = [...methods].join(", ");
-  const meant = given === "POST" || given === "PUT" ? creatingRoute(path, ordered) : undefined;
-  const suggestion = meant === undefined ? "" : `; did you mean ${meant}?`;
+  const suggestion = adviceForMethod(given, path);
   return problem("method-not-allowed", `${pathname} accepts ${allow}, not ${given}${suggestion}`, {
     headers: { allow },
   });

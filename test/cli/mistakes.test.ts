@@ -1,7 +1,9 @@
 /** Each ordinary mistake gets a message that starts with the cause, and gives a remedy that works in a terminal. */
+import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { submit } from "../../cli/commands/submit.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
@@ -37,6 +39,11 @@ test.each([
   ["submit merkle --each @missing --no-wait", 1, /^missing doesn't exist/],
   ["watch 019b --timeout 5m", 2, /number of seconds/],
   ["pool --threads 2", 2, /--concurrency/],
+  ["retry --all", 2, /use a filter/],
+  ["circuits add age age.wasm age.zkey", 2, /--wasm FILE --zkey FILE/],
+  ["submit join --after left=019b,right=019c", 2, /Repeat it/],
+  ["events --after x", 2, /whole number, 0 or greater/],
+  [`pool --identity age1${"q".repeat(58)}`, 2, /not its recipient/],
   ["tasks failed", 1, /--status failed/],
   ["tasks --status done", 2, /^Invalid value 'done' for --status.*completed/],
   ["tasks --token=hunter2", 2, /TROIKA_TOKEN/],
@@ -57,6 +64,26 @@ test.each([
 test.each(["tasks", "retry"])("%s warns of a misspelled circuit in its filter", async (command) => {
   expect((await run(`${command} --status canceled --circuit merkel`)).errors).toContain("merkle?");
   expect((await run(`${command} --status failed --circuit merkle`)).errors).toBe("");
+});
+
+test("retrying a pending task doesn't claim to have requeued it", async () => {
+  const [id] = (await run('submit merkle {"leaves":["2"]} --no-wait')).output.split(" ");
+  expect((await run(`retry ${id}`)).output).toContain("already in the queue");
+  await run(`cancel ${id}`);
+  expect((await run(`retry ${id}`)).output).toContain("was requeued");
+});
+
+test("pool --try explains that a failed command's redirection needs a shell", async () => {
+  const circuits = { part: { strict: true, run: ["cat", "{input}", ">", "{output}"] } };
+  writeFileSync(join(directory, "provers.json"), JSON.stringify({ circuits }));
+  await run("circuits add part --external");
+  const cli = join(import.meta.dirname, "../../cli/troika.js");
+  const flags = ["--provers-file", "provers.json", "--artifacts-dir", "cache", "--url", cluster.url];
+  const trial = promisify(execFile)(process.execPath, [cli, "pool", "--try", "part", ...flags], {
+    cwd: directory,
+    env: { ...process.env, TMPDIR: directory },
+  });
+  await expect(trial).rejects.toThrow('without a shell, so ">"');
 });
 
 test("https for an HTTP cluster suggests http", async () => {

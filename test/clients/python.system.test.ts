@@ -104,6 +104,12 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     );
   });
 
+  test("a list of files is rejected with an example", async () => {
+    await expect(python(`client.submit("echo", files=["program.py"])`)).rejects.toThrow(
+      "TypeError: files must be a dict",
+    );
+  });
+
   test("without the HTTP library, a client says what to install", async () => {
     const script = `${WITHOUT_LIBRARY.map((part) => `'${part}'`).join(" ")} -c 'import troika; troika.Client.from_env()'`;
     await expect(shell(folder, script)).rejects.toThrow('Run: pip install "httpx2>=2.14,<3"');

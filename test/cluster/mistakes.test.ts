@@ -111,6 +111,14 @@ test.each([
   );
 });
 
+test.each([
+  ["POST /api/v1/tasks/batch", 'wrap the list in {"items"', "[]"],
+  ["POST /api/v1/files", "to upload a file", "--x\r\nContent-Disposition: form-data"],
+  ["PATCH /api/v1/tasks/019b5f3a-0000-7000-8000-00000000c41d", "can't be edited", "{}"],
+])("a misuse of %s gets the advice %j", async (request, advice, body) => {
+  expect((await send(request, body)).detail).toContain(advice);
+});
+
 const submit = (body: object, circuit = "preimage") => client.tasks.submit(circuit, body);
 
 test.each<[string, () => Promise<unknown>]>([
@@ -119,6 +127,8 @@ test.each<[string, () => Promise<unknown>]>([
   ['wrapped in "input" twice', () => submit({ input: { input: { preimage: ["1", "2"] } } })],
   ["not a number", () => submit({ input: { preimage: [2 ** 70, "1"] } })],
   ["upload the file first", () => submit({ files: { witness: "witness.wtns" } }, "solvent")],
+  ["await client.files.upload", () => submit({ files: { trace: Promise.resolve() } }, "solvent")],
+  ["not an object; await", () => submit({ after: { left: { task_id: "a" } } }, "solvent")],
   ["but is undefined; await", () => client.tasks.wait(undefined as never)],
   ["pass the task_id field", () => client.tasks.get({} as never)],
   ['like [{"circuit"', () => client.tasks.batch("preimage" as never)],

@@ -171,7 +171,8 @@ function describeIssue(issue: z.core.$ZodRawIssue): string {
       const [key = ""] = issue.keys;
       const fields = issue.inst instanceof z.ZodObject ? Object.keys(issue.inst.shape) : [];
       const meant = nearMiss(key, fields);
-      return `has an unknown field "${key}". ${meant ? `Did you mean "${meant}"?` : `The valid fields are ${fields.join(", ")}`}`;
+      const advice = fields.includes("circuits") ? `. Put each circuit's entry inside "circuits"` : "";
+      return `has an unknown field "${key}". ${meant ? `Did you mean "${meant}"?` : `The valid fields are ${fields.join(", ")}${advice}`}`;
     }
     case "invalid_type":
       return issue.input === undefined

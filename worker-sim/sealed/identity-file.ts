@@ -17,6 +17,11 @@ export async function readIdentityFile(setting: string, path: string): Promise<I
       console.warn(`troika: warning: ${path} ${text}.`),
     );
   } catch (error) {
+    if (/^age1[a-z\d]{58}$/.test(path))
+      throw new SettingProblem(
+        setting,
+        "must be the path of the secret key file, not its recipient (public key).",
+      );
     const reason =
       error instanceof SyntaxError ? `that file ${error.message}` : describeError(error, "that path");
     throw new SettingProblem(setting, `is "${path}", but ${reason}.`);

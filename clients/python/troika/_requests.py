@@ -92,7 +92,9 @@ def fields_of(input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> di
     if after is not None:
         named = after if isinstance(after, Mapping) else {f"part-{index:03}": task for index, task in enumerate(after)}
         fields["after"] = {name: id_of(task) for name, task in named.items()}
-    for name, source in fields.get("files", {}).items():
+    if not isinstance(files := fields.get("files", {}), Mapping):
+        raise TypeError('files must be a dict that names each file, like {"trace": "trace.bin"}')
+    for name, source in files.items():
         if not isinstance(source, str | os.PathLike | bytes | Mapping):
             raise TypeError(f"the file {name} must be a path, bytes or a reference, not {type(source).__name__}")
     return fields

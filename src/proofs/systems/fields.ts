@@ -53,6 +53,13 @@ const namedFile = z
   })
   .partial()
   .superRefine((file, context) => {
+    // JSON.stringify turns a promise or a Blob into an empty object.
+    if (Object.keys(file).length === 0)
+      return context.addIssue({
+        code: "custom",
+        message:
+          "needs either file_id, or url, sha256 and bytes; in JavaScript, pass the result of await client.files.upload(…)",
+      });
     for (const field of file.file_id === undefined ? BY_URL.filter((name) => !file[name]) : [])
       context.addIssue({
         code: "custom",

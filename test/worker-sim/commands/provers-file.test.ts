@@ -50,7 +50,7 @@ test.each([
   [{ circuits: { a: { run: ["x"], slots: 0 } } }, "must be at least 1"],
   [{ circuits: { a: { run: ["x"], shell: true } } }, 'circuits.a has an unknown field "shell"'],
   [{ circuits: { a: { run: ["x"], gpu: [0] } } }, 'Did you mean "gpus"?'],
-  [{ a: { run: ["x"] } }, "The valid fields are circuits, hosts"],
+  [{ a: { run: ["x"] } }, `The valid fields are circuits, hosts. Put each circuit's entry inside "circuits"`],
   [{ circuits: { a: { run: ["x"], slots: 2, gpus: [0] } } }, 'both "slots" and "gpus"'],
   [{ circuits: { a: { run: ["x"], done: "ok" } } }, '"done", which requires "job"'],
   [{ circuits: { a: { run: ["x", "{witness}"], job: "prove" } } }, 'Move it to "job"'],
