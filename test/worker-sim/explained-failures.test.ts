@@ -25,7 +25,7 @@ const add = (name: string, wasm: string, zkey: string, ...flags: readonly string
 
 async function finished(circuit: string, body: object) {
   const { task_id } = await cluster.client.tasks.submit(circuit, body);
-  return cluster.client.tasks.wait(task_id);
+  return cluster.client.tasks.wait(task_id, { timeout_ms: 120_000 });
 }
 
 beforeAll(async () => {
