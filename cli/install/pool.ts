@@ -16,6 +16,7 @@ import {
   type Credentials,
   credentialFiles,
   credentialVariables,
+  readCertificates,
   readCredentials,
 } from "../tokens/credentials.ts";
 import { ensureUser, type Machine, perform, preparePrograms } from "./machine.ts";
@@ -52,6 +53,12 @@ function withVariables(text: string, variables: NodeJS.Dict<string>): string {
   const kept = text.split(/\r?\n/).filter((line) => line !== "" && !isReplaced(line));
   const added = wanted.filter((line) => !kept.includes(line));
   return `${[...kept, ...added.sort()].join("\n")}\n`;
+}
+
+/** Unless the token directory has its own CA, the service keeps the one that the operator set in pool.env. */
+async function withCustomCA(credentials: Credentials, path: string | undefined): Promise<Credentials> {
+  if (credentials.authority !== undefined || !path || !existsSync(path)) return credentials;
+  return { ...credentials, authority: await asOwnerOf(path, () => readCertificates(path)) };
 }
 
 /** Returns the token's name. */
@@ -146,7 +153,11 @@ export async function installPool(machine: Machine, folder: string, given: Varia
   };
   // A pool may work through addresses that it has learned. If its credentials stay, only its own start tries them.
   const isKept = isUpgrade && Boolean(earlier.WORKER_ID) && credentials.url === earlier.TROIKA_URL;
-  const name = isKept ? (earlier.WORKER_ID ?? "") : await requireProver(credentials);
+  const authority = join(paths.pool, "ca.pem");
+  const customCA = earlier.NODE_EXTRA_CA_CERTS === authority ? undefined : earlier.NODE_EXTRA_CA_CERTS;
+  const name = isKept
+    ? (earlier.WORKER_ID ?? "")
+    : await requireProver(await withCustomCA(credentials, customCA));
   // Several machines may share a token, but not a worker's id.
   const WORKER_ID =
     wanted.WORKER_ID || `${name.replace(/^[\W_]+/, "pool-").slice(0, 32)}-${randomBytes(3).toString("hex")}`;
@@ -157,7 +168,6 @@ export async function installPool(machine: Machine, folder: string, given: Varia
     await requireAccess(machine, { ...wanted, ...(identity && { TROIKA_IDENTITY_FILE: undefined }) });
     mkdirSync(paths.etc, { recursive: true });
     await writePrivate(paths.pool, files);
-    const authority = join(paths.pool, "ca.pem");
     if (credentials.authority === undefined) rmSync(authority, { force: true });
     await machine.run("chgrp", "-R", USER, paths.pool);
     for (const file of Object.keys(files)) chmodSync(join(paths.pool, file), 0o640);
