@@ -40,6 +40,8 @@ export async function* linesIn(file: string, opened?: FileHandle): AsyncGenerato
     try {
       rest += decoder.decode(chunk, { stream: true });
     } catch {
+      if (/\.(t?gz|zst|xz|bz2|zip)$/i.test(file))
+        throw new Problem(`${file} is compressed. Decompress it first.`);
       throw new DamagedExport(
         `${file} is not UTF-8 or UTF-16 text. If it is compressed, decompress it first.`,
       );

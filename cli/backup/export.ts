@@ -1,6 +1,8 @@
 /** `export`: the data of a cluster as a file of JSON lines. */
 import { randomUUID } from "node:crypto";
 import { createWriteStream, renameSync, rmSync } from "node:fs";
+import { stat } from "node:fs/promises";
+import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
@@ -94,6 +96,10 @@ export async function fetchExport<Taken>(
 export async function exportTo(file: string, flags: ExportFlags): Promise<void> {
   if (file === "-" && process.stdout.isTTY)
     throw new UsageProblem("An export contains private inputs. Specify a file, or redirect the output.");
+  if (file !== "-" && (await stat(file).catch(() => undefined))?.isDirectory())
+    throw new Problem(
+      `${file} is a directory. Specify a file, such as ${join(file, "export.jsonl")}, or use \`troika backup\` to save both data and files in a directory.`,
+    );
   const { lines, bytes } = await orProblem(
     "The export failed",
     fetchExport(flags, (lines) => saveLines(file, lines)).catch((error: unknown) => {

@@ -30,7 +30,7 @@ export function backupCommand(command: Command): void {
     .option(
       "--keep <days>",
       "keep daily backups for this many days, or only the latest backup if 0; also applies to later runs (default: 7)",
-      wholeNumber("keep", 0, KEEP_DAYS_MAX),
+      wholeNumber("keep", 0, KEEP_DAYS_MAX, "days"),
     )
     .addOption(
       new Option("--verify", "check every backup in the directory; doesn't need a cluster").conflicts([

@@ -1,5 +1,6 @@
 /** The verbs of `cluster` that change its members, its leader and its rules. */
 import type { Command } from "commander";
+import { Problem } from "../../process/problem.ts";
 import type { MemberAddition, MemberChanged } from "../../src/api/members.ts";
 import { hasCode } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
@@ -9,7 +10,7 @@ import { orProblem } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { FIRST_REPLICA } from "../install/root-folder.ts";
-import { print, printJson, warn } from "../terminal/output.ts";
+import { print, printJson, shellWord, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { withPeer } from "./hosts.ts";
 
@@ -17,6 +18,7 @@ import { withPeer } from "./hosts.ts";
 const CATCH_UP_MS = 10 * 60_000;
 /** This time covers an election. A member that is silent for longer needs the operator. */
 const FINALIZE_MS = 5_000;
+const ADD_VOTER = "Add and promote another replica first.";
 const UNKNOWN_OUTCOMES: ReadonlySet<string> = new Set(["commit-outcome-unknown", "unreachable"]);
 
 interface AddFlags extends TargetFlags {
@@ -44,6 +46,12 @@ function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Re
 }
 
 async function add(node_id: string, { address, locationHint, ...flags }: AddFlags): Promise<void> {
+  // `cluster grow` and `hosts invite` take this form.
+  const [, name, url] = /^([\w-]+)=(.+)/.exec(node_id) ?? [];
+  if (url !== undefined)
+    throw new Problem(
+      `Pass the replica's name and address separately: troika cluster add ${name} --address ${shellWord(url)}`,
+    );
   const adding = clientFor(flags).cluster.add({ node_id, address, location_hint: locationHint });
   const added = await orFailure(`${node_id} was not added`, adding);
   show(
@@ -104,7 +112,17 @@ async function sharedAdmins(client: Client): Promise<readonly string[]> {
   }
 }
 
+/** The cluster reports the lack of a second voter as a temporary failure, which the client would keep retrying. */
+async function onlyVoter(flags: TargetFlags): Promise<string | undefined> {
+  const view = await clientFor(flags, 0)
+    .cluster.get()
+    .catch(() => undefined);
+  return view?.voters === 1 ? view.members.find(({ role }) => role !== "learner")?.node_id : undefined;
+}
+
 async function remove(node_id: string, flags: TargetFlags): Promise<void> {
+  if (node_id === (await onlyVoter(flags)))
+    throw new Problem(`${node_id} is the only voter, so it can't be removed. ${ADD_VOTER}`);
   // This comes first, because the removed host may be the command's only address.
   const admins = node_id === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
   const removed = await orFailure(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
@@ -116,6 +134,9 @@ async function remove(node_id: string, flags: TargetFlags): Promise<void> {
 }
 
 async function transfer(to: string | undefined, flags: TargetFlags): Promise<void> {
+  const only = to === undefined ? await onlyVoter(flags) : undefined;
+  if (only !== undefined)
+    throw new Problem(`${only} is the only voter, so no other replica can become the leader. ${ADD_VOTER}`);
   const moved = await orFailure(
     "Leadership was not transferred",
     clientFor(flags).cluster.transferLeadership(to),

@@ -324,7 +324,7 @@ export function smokeCommand(command: Command): void {
     .option(
       "--idle <seconds>",
       "with --thorough: how long to leave the cluster idle before waking it",
-      wholeNumber("idle", 0, IDLE_S_MAX),
+      wholeNumber("idle", 0, IDLE_S_MAX, "seconds"),
       IDLE_S,
     )
     .option("--json", "print JSON")

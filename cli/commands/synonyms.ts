@@ -54,6 +54,13 @@ const VERBS_WITH_ID: readonly Synonym[] = [
 
 const isOperand = (word: string | undefined): word is string => word !== undefined && !word.startsWith("-");
 
+/** Returns the correct form of a command such as `token revoke NAME`. */
+export function tokenVerbAdvice([verb = "", name]: readonly string[]): string | undefined {
+  if (!["rotate", "revoke", ...REMOVE].includes(verb) || !isOperand(name)) return undefined;
+  const action = verb === "rotate" ? verb : "revoke";
+  return `To ${action} the token ${name}, run \`${commandLine(`token ${shellWord(name)} --${action}`)}\`.`;
+}
+
 /** Any verb could also be a token's name: `token list viewer` creates a token called "list". */
 async function tokenArguments(words: readonly string[]): Promise<readonly string[]> {
   // This module loads Zod, which would slow down every other command.
@@ -64,10 +71,9 @@ async function tokenArguments(words: readonly string[]): Promise<readonly string
   const isChange = rest.some((word) => isRole(word) || word === "--rotate" || word === "--revoke");
   if (LIST.includes(verb) && !isChange) return ["--list", ...rest];
   if (ADD.includes(verb) && isOperand(name) && (isOperand(role) || !isRole(name))) return rest;
-  if (!["rotate", "revoke", ...REMOVE].includes(verb) || !isOperand(name)) return words;
-  const action = verb === "rotate" ? verb : "revoke";
-  const advice = `To ${action} the token ${name}, run \`${commandLine(`token ${shellWord(name)} --${action}`)}\`.`;
-  warn(`"${verb}" isn't a subcommand, so it is read as a token's name. ${advice}`);
+  const advice = tokenVerbAdvice(words);
+  if (advice !== undefined && isRole(name ?? ""))
+    warn(`"${verb}" isn't a subcommand, so it is read as a token's name. ${advice}`);
   return words;
 }
 

@@ -2,6 +2,7 @@
 import type { Command, CommanderError } from "commander";
 import { sentence } from "../../process/sentence.ts";
 import { nearMiss } from "../../src/config/near-miss.ts";
+import { tokenVerbAdvice } from "./synonyms.ts";
 
 const USE_FILTER = "To select several tasks, use a filter such as --tag or --status.";
 
@@ -15,6 +16,14 @@ function unknownSubcommand(called: Command): string | undefined {
     .map((command) => command.name());
   const meant = nearMiss(verb, verbs);
   return `Unknown command '${verb}'. ${meant ? `Did you mean ${meant}?` : `Available commands: ${verbs.join(", ")}.`}`;
+}
+
+/** Recognizes a subcommand that was typed without its parent, as in `troika pause`. */
+function missingParent({ args: [verb], commands }: Command): string | undefined {
+  const meant = commands
+    .filter((parent) => parent.commands.some((command) => command.name() === verb))
+    .map((parent) => `\`${parent.name()} ${verb}\``);
+  return meant.length === 0 ? undefined : `Unknown command '${verb}'. Did you mean ${meant.join(" or ")}?`;
 }
 
 function adviceOnFlags(called: Command): string {
@@ -40,9 +49,11 @@ function adviceOnExtraArguments({ args, options }: Command): string {
 }
 
 export function usageMistake({ code, message }: CommanderError, called: Command): string {
-  const unknown = unknownSubcommand(called);
+  const unknown = unknownSubcommand(called) ?? missingParent(called);
   if (unknown !== undefined) return unknown;
   const { args, registeredArguments } = called;
+  const tokenAdvice = called.name() === "token" && tokenVerbAdvice(args);
+  if (tokenAdvice) return `Unknown command '${args[0]}'. ${tokenAdvice}`;
   if (code === "commander.unknownOption" && args.some((word) => /^--token(=|$)/.test(word)))
     return "There is no --token flag, because other users can see a command's arguments. Set TROIKA_TOKEN or TROIKA_TOKEN_FILE instead.";
   const missing = code === "commander.missingArgument" && registeredArguments[args.length];

@@ -50,7 +50,9 @@ export function rightsOf(options: TokenOptions, old: Rights | undefined, holder:
   const circuits = limit?.includes("*") ? undefined : limit;
   if (circuits !== undefined && !LIMITED_ROLES.includes(role))
     throw new UsageProblem(
-      `A token with the role ${role} cannot be limited to circuits. Leave out --circuits, or remove an existing limit with --circuits '*'.`,
+      old?.circuits === undefined
+        ? `A token with the role ${role} cannot be limited to circuits. Leave out --circuits.`
+        : `The token ${name} is limited to ${old.circuits.join(", ")}, but the ${role} role cannot be limited to circuits. To remove the limit, pass --circuits '*'.`,
     );
   return { role, circuits };
 }

@@ -362,8 +362,9 @@ const secret: ReadonlySet<string> = new Set([
 ]);
 
 function sentence(variable: string, value: unknown, allowed: string): ConfigurationError {
-  const shown =
-    secret.has(variable) || MORE_TOKENS.test(variable) ? "invalid" : (JSON.stringify(value) ?? String(value));
+  if (secret.has(variable) || MORE_TOKENS.test(variable))
+    return new ConfigurationError(`${variable} is invalid: it must be ${allowed}.`);
+  const shown = JSON.stringify(value) ?? String(value);
   return new ConfigurationError(`${variable} is ${shown}, but it must be ${allowed}.`);
 }
 

@@ -6,16 +6,20 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { checkServerIdentity } from "node:tls";
+import { checkServerIdentity, getCACertificates, setDefaultCACertificates } from "node:tls";
+import { gzipSync } from "node:zlib";
 import { afterAll, afterEach, expect, onTestFinished, test, vi } from "vitest";
+import { withExport } from "../../cli/backup/opened-backup.ts";
 import { asProblem } from "../../cli/connection/errors.ts";
 import { requireRunning } from "../../cli/connection/running.ts";
 import { readServerBackup } from "../../cli/install/server-backup.ts";
 import { acceptedSession } from "../../cli/install/session.ts";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { pathsIn } from "../../cli/system/paths.ts";
+import { rightsOf } from "../../cli/tokens/token-options.ts";
 import { parseJsonText } from "../../src/api/json-file.ts";
 import { ClientError, reasonOf } from "../../src/client/errors.ts";
+import { metricsAdvice, serveMetrics } from "../../worker-sim/pool/metrics.ts";
 import { answering, failing, scriptedServer } from "../client/scripted-server.ts";
 import { troika } from "./in-process.ts";
 
@@ -96,3 +100,74 @@ test("an installer asks for an unknown CA in ca.pem, because services don't inhe
   const session = acceptedSession({ url, token: "t", authority: undefined });
   await expect(session).rejects.toThrow("ca.pem in the token directory");
 }, 30_000);
+
+test("an installer's connection check trusts the same CAs as the service", async () => {
+  const { key, certificate } = await makeCertificate(Date.now());
+  const server = createServer({ key, cert: certificate }, (_, response) => {
+    response
+      .writeHead(200, { "content-type": "application/json", connection: "close" })
+      .end('{"request_id":"1","token":"gpu","role":"prover"}');
+  }).listen(0, "127.0.0.1");
+  const original = getCACertificates("default");
+  onTestFinished(() => {
+    server.close();
+    setDefaultCACertificates(original);
+  });
+  await once(server, "listening");
+  // This has the same effect as NODE_EXTRA_CA_CERTS in the installer's shell.
+  setDefaultCACertificates([...original, certificate]);
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await expect(acceptedSession({ url, token: "t", authority: undefined })).rejects.toThrow("unknown CA");
+  expect(await acceptedSession({ url, token: "t", authority: certificate })).toMatchObject({ token: "gpu" });
+}, 30_000);
+
+test.each([
+  [["pause", "merkle"], "Did you mean `circuits pause`?"],
+  [["remove", "x"], "`circuits remove` or `cluster remove`"],
+  [["token", "revoke", "gpu"], "token gpu --revoke"],
+  [["backup", "saved", "--keep", "30d"], "number of days"],
+  [["cluster", "add", "coordinator-2=https://127.0.0.1:1"], "coordinator-2 --address https://127.0.0.1:1"],
+  [["export", "."], "such as export.jsonl"],
+])(
+  "%j shows the correct form",
+  async (words, advice) => {
+    vi.stubEnv("TROIKA_URL", (await scriptedServer(failing(400, "invalid-request", false))).url);
+    await expect(troika(...words)).rejects.toThrow(advice);
+  },
+  30_000,
+);
+
+test.each(["transfer", "remove coordinator-1"])(
+  "cluster %s fails immediately with a single voter",
+  async (line) => {
+    const members = [{ node_id: "coordinator-1", role: "voter" }];
+    const { url } = await scriptedServer(answering(200, { voters: 1, members, warnings: [] }));
+    await expect(troika("cluster", ...line.split(" "), "--url", url)).rejects.toThrow(
+      "coordinator-1 is the only voter",
+    );
+  },
+);
+
+test("an inherited circuit limit isn't blamed on --circuits", () => {
+  const old = { role: "prover", circuits: ["age"] } as const;
+  const rotate = () =>
+    rightsOf({ name: "gpu", role: "operator", rotate: true, json: false }, old, "The cluster");
+  expect(rotate).toThrow(/gpu is limited to age.*--circuits '\*'/);
+});
+
+test("a compressed export isn't treated as a damaged one", async () => {
+  const compressed = join(root, "export.jsonl.gz");
+  writeFileSync(compressed, gzipSync("{}"));
+  await expect(withExport(compressed, async () => {})).rejects.toThrow(/Decompress it first\.$/);
+});
+
+test("a pool that can't serve metrics names the setting to change", async () => {
+  const listen = (port: number) =>
+    serveMetrics(
+      { port, host: "127.0.0.1" },
+      async () => "",
+      () => true,
+    );
+  expect(await listen(await listen(0)).catch(metricsAdvice)).toMatch(/in use.*METRICS_PORT/);
+  expect(metricsAdvice({ code: "ENOTFOUND" })).toContain("METRICS_HOST");
+});

@@ -99,6 +99,16 @@ export class PoolMetrics {
  * Serves `GET /metrics` and `GET /readyz`. Port 0 chooses a free port; without `host` it listens on all interfaces. Returns the port,
  * and rejects if it is in use.
  */
+/** Explains how to fix an error from {@link serveMetrics}. */
+export function metricsAdvice(error: unknown): string {
+  const { code } = error as NodeJS.ErrnoException;
+  if (code === "EADDRINUSE")
+    return "The port is already in use, so choose another with --metrics-port or METRICS_PORT";
+  if (code === "EACCES")
+    return "This user can't listen on the port, so set --metrics-port or METRICS_PORT to 1024 or higher";
+  return "Check that --metrics-host or METRICS_HOST is one of this machine's addresses, without a scheme or port";
+}
+
 export async function serveMetrics(
   { port, host }: { readonly port: number; readonly host: string | undefined },
   render: () => Promise<string>,

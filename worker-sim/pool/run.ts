@@ -6,7 +6,7 @@ import { misspeltVariables } from "../../src/config/near-miss.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { connect } from "./connection/connect.ts";
 import { createPoolLog } from "./log.ts";
-import { PoolMetrics, serveMetrics } from "./metrics.ts";
+import { metricsAdvice, PoolMetrics, serveMetrics } from "./metrics.ts";
 import { createPoolGroup } from "./pool-group.ts";
 import { PoolRefused } from "./session.ts";
 import { spoolDirectory } from "./storage.ts";
@@ -60,7 +60,11 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
       log("metrics", { port });
     } catch (error) {
       // The pool can prove without metrics.
-      log("couldn't serve metrics", { port: metrics_port, error: String(error) }, "warn");
+      log(
+        `couldn't serve metrics. ${metricsAdvice(error)}`,
+        { port: metrics_port, error: String(error) },
+        "warn",
+      );
     }
   }
   try {
