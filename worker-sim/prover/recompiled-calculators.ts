@@ -56,7 +56,7 @@ type Prove<Answer> = (job: ThreadJob, signal: AbortSignal | undefined) => Promis
 interface Entry {
   readonly wasm: string;
   readonly zkey: string;
-  /** The time that the original has taken since the last attempt to recompile it. */
+  /** The CPU time that the original has taken since the last attempt to recompile it. */
   spentMs: number;
   slowestMs: number;
   recompiled: Recompiled | undefined;
@@ -195,7 +195,7 @@ export class RecompiledCalculators {
   #record(entry: Entry, plan: WitnessPlan, circuit: string): void {
     const [state, originalMs] = [reported(plan, "state"), reported(plan, "originalMs")];
     entry.slowestMs = Math.max(entry.slowestMs, originalMs);
-    entry.spentMs += Math.max(0, originalMs - OVERHEAD_MS);
+    entry.spentMs += Math.max(0, reported(plan, "originalCpuMs") - OVERHEAD_MS);
     if (state === STATE.disagreed) this.#exclude(entry, circuit);
     if (this.#isClosed || this.#entries.get(entry.wasm) !== entry) return;
     if (state === STATE.agreed && !entry.isChecked) {

@@ -17,6 +17,8 @@ const FIELDS = {
   originalMs: 1,
   /** The CRC of a `calculated` witness. After a failed proof, it shows whether the calculator was to blame. */
   checksum: 2,
+  /** The original's CPU time, which a busy machine doesn't inflate. */
+  originalCpuMs: 3,
 };
 type Field = keyof typeof FIELDS;
 
@@ -40,6 +42,12 @@ export function newPlan(recompiled?: Recompiled, compare = false): WitnessPlan {
 export const reported = ({ report }: WitnessPlan, field: Field): number =>
   Atomics.load(report, FIELDS[field]);
 
+/** Older versions of Node can measure only the entire process. */
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage();
+  return (user + system) / 1_000;
+}
+
 export function calculateAsPlanned(
   plan: WitnessPlan,
   calculator: Calculator,
@@ -47,9 +55,10 @@ export function calculateAsPlanned(
 ): Uint8Array {
   const report = (field: Field, value: number) => Atomics.store(plan.report, FIELDS[field], value);
   function runOriginal(): Uint8Array {
-    const startMs = performance.now();
+    const [startMs, startCpuMs] = [performance.now(), cpuMs()];
     const witness = calculator.calculate(signals);
     report("originalMs", performance.now() - startMs);
+    report("originalCpuMs", cpuMs() - startCpuMs);
     return witness;
   }
   function runChosen(): Uint8Array {

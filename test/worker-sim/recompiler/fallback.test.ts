@@ -216,7 +216,7 @@ test("neither proofs nor a shutdown wait for the recompiler", async () => {
   expect(events).toEqual(["built"]);
 });
 
-test("by default, only a calculator that has taken a while is recompiled", async () => {
+test("only a calculator that has taken a while is recompiled", async () => {
   const wasm = join(directory, "slow.wasm");
   writeFileSync(
     wasm,
@@ -227,7 +227,7 @@ test("by default, only a calculator that has taken a while is recompiled", async
   );
   const builds = new Map<string, Promise<unknown>>();
   const { events, prove } = start({
-    recompileAfterMs: undefined,
+    recompileAfterMs: 500,
     recompile(path, signal) {
       const building = recompileInBackground(path, signal);
       builds.set(path, building);
