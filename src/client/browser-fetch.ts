@@ -2,11 +2,12 @@
 import type * as OfNode from "./node-fetch.ts";
 
 export const nodeOptions: typeof OfNode.nodeOptions = () => ({});
-export const proxyOf: typeof OfNode.proxyOf = () => undefined;
+export const describeAddress: typeof OfNode.describeAddress = (url) => url;
 export const isNodeFetch: typeof OfNode.isNodeFetch = () => false;
 export const clusterFetch = (): typeof fetch => fetch.bind(globalThis);
 // A browser doesn't reveal why a connection failed.
 export const connectionFailure: typeof OfNode.connectionFailure = () => undefined;
+export const isWrongLocalScheme: typeof OfNode.isWrongLocalScheme = () => false;
 export const reasonOf: typeof OfNode.reasonOf = (error) => String(Object(error).message || error);
 export const streamPart: typeof OfNode.streamPart = () => {
   throw new Error("streamed uploads require Node");

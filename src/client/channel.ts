@@ -10,7 +10,7 @@ import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
 import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
-import { clusterFetch, connectionFailure, isNodeFetch, proxyOf, streamPart } from "./node-fetch.ts";
+import { clusterFetch, describeAddress, isNodeFetch, isWrongLocalScheme, streamPart } from "./node-fetch.ts";
 import { following } from "./redirects.ts";
 import { SilentHosts } from "./silent-hosts.ts";
 import type { PartBody } from "./stalls.ts";
@@ -187,12 +187,6 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     return { ...request, headers, body: streamPart(part, attempt), duplex: "half" } as RequestInit;
   }
 
-  /** Names an address in an error. */
-  function shown(url: string): string {
-    const proxy = isNodeFetch(send) ? proxyOf(url) : undefined;
-    return proxy === undefined ? url : `${url} (through the proxy ${proxy})`;
-  }
-
   async function attempt(url: string, call: Call, request: Prepared): Promise<Response | ClientError> {
     // A streamed part has a limit on the time without progress instead.
     const is_watched = call.part !== undefined && isNodeFetch(send);
@@ -220,13 +214,13 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       const content = is_wanted && !call.streamed ? await contentOf(response) : undefined;
       if (is_wanted && isExpected(call.expects ?? "request_id", response, content)) return response;
       const token = request.headers.authorization?.slice("Bearer ".length).trim();
-      return errorFrom(shown(url), response, content ?? (await startOf(response)), token);
+      return errorFrom(describeAddress(url, send), response, content ?? (await startOf(response)), token);
     } catch (cause) {
       call.signal?.throwIfAborted();
       if (call.part?.failure !== undefined) throw call.part.failure.error;
       if (cause instanceof TypeError && cause.message.includes("Illegal invocation"))
         throw notSent(UNBOUND_FETCH);
-      return unreachable(url, cause, shown(url));
+      return unreachable(url, cause, describeAddress(url, send));
     } finally {
       if (timer !== undefined) clearTimeout(timer);
       unwatch?.();
@@ -284,13 +278,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       deadline ??= Date.now() + retry_for_ms;
       const pause_ms = backoff(failures, { retry_after_ms: askedPause(result) });
       if (!result.retryable || isUntrusted(result.cause) || overdue.has(call)) throw result;
-      // A local server won't switch to HTTPS. On a network, the response may be from a temporary login page.
-      if (
-        connectionFailure(result.cause) === "not-https" &&
-        urls.length === 1 &&
-        isLoopback(new URL(`${urls[0]}`).hostname)
-      )
-        throw result;
+      if (isWrongLocalScheme(result.cause, urls)) throw result;
       const waits_ms = (call.repeat_until ?? 0) - Date.now();
       const is_in_time = Date.now() + pause_ms <= deadline;
       if (!is_in_time && waits_ms <= 0) throw result;

@@ -1,4 +1,5 @@
 /** Classifies the errors that Node reports for a failed connection, and explains them in plain words. */
+import { isLoopback } from "../api/loopback.ts";
 
 const CODES = {
   refused: /^ECONNREFUSED$/,
@@ -26,6 +27,14 @@ function socketError(error: unknown): Partial<Record<"code" | "name" | "message"
 export function connectionFailure(error: unknown): ConnectionFailure | undefined {
   const { code, name } = socketError(error);
   return (Object.keys(CODES) as ConnectionFailure[]).find((kind) => CODES[kind].test(String(code ?? name)));
+}
+
+/**
+ * Whether the only address is a local server that doesn't speak HTTPS, so that retrying is pointless. On a
+ * network, the same error may come from a temporary login page.
+ */
+export function isWrongLocalScheme(error: unknown, [url = "", ...others]: readonly string[]): boolean {
+  return connectionFailure(error) === "not-https" && others.length === 0 && isLoopback(new URL(url).hostname);
 }
 
 function adviceForUnknownCa(): string {

@@ -6,7 +6,7 @@
  */
 import { isLoopback } from "../api/loopback.ts";
 
-export { connectionFailure, reasonOf } from "./connection-errors.ts";
+export { connectionFailure, isWrongLocalScheme, reasonOf } from "./connection-errors.ts";
 export { streamPart } from "./part-stream.ts";
 
 interface Dispatcher {
@@ -101,7 +101,7 @@ export function nodeOptions(url: string): object {
 }
 
 /** The host and port of the proxy through which Node sends requests for `url`, if there is one. */
-export function proxyOf(url: string): string | undefined {
+function proxyOf(url: string): string | undefined {
   if (direct() === undefined) return undefined;
   const variable = (name: string) => process?.env[name] || process?.env[name.toUpperCase()];
   const { protocol, hostname, host } = new URL(url);
@@ -134,4 +134,10 @@ export function clusterFetch(
 /** Whether `send` is known to be Node's `fetch`, which accepts a stream as a body and follows the proxy variables. */
 export function isNodeFetch(send: typeof fetch): boolean {
   return native.has(send);
+}
+
+/** Describes an address in an error, including the proxy that `send` uses to reach it. */
+export function describeAddress(url: string, send: typeof fetch): string {
+  const proxy = isNodeFetch(send) ? proxyOf(url) : undefined;
+  return proxy === undefined ? url : `${url} (through the proxy ${proxy})`;
 }
