@@ -67,7 +67,7 @@ export class Operations {
     if (known?.state === "COMMITTED") {
       if (!maySee(known, by)) return notOwner(`operation ${operation_id}`, "choose another ID, or ");
       if (known.digest === operation.digest) return outcomeOf(known);
-      const detail = `operation ${operation_id} was already committed at log index ${known.log_index} with a different type or payload; use a new ID`;
+      const detail = `operation ${operation_id} was committed at log index ${known.log_index} with another type or payload`;
       return refused("operation-id-reused", detail);
     }
     const { now } = this.#state;
