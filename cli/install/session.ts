@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { Problem } from "../../process/problem.ts";
+import { sentence } from "../../process/sentence.ts";
 import { isUntrusted } from "../../src/client/errors.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
-import type { Credentials } from "../tokens/credentials.ts";
-import { sentence } from "../../process/sentence.ts";
 import { printable } from "../../src/telemetry/printable.ts";
+import type { Credentials } from "../tokens/credentials.ts";
 
 /** A host accepts a new token after this time. */
 export const NEW_TOKEN_MS = 2_000;

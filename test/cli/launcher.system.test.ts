@@ -249,7 +249,7 @@ test("a cluster accepts commands, keeps its state after kill -9 and ends at SIGT
 
   expect(await run("stop", "coordinator-2", "--state", state)).toMatchObject({
     code: 0,
-    output: expect.stringMatching(/^coordinator-2 is stopped .*; coordinator-[13] is the leader\.\n$/),
+    output: expect.stringMatching(/^coordinator-2 is stopped, .*; coordinator-[13] is the leader\.\n$/),
   });
   expect((await run("status", "--state", state)).output).toMatch(/coordinator-2 +stopped/);
   const stopped = await fetch(`http://127.0.0.1:${port + 11}/health`);

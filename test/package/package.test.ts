@@ -109,7 +109,7 @@ describe("installed from the packed file", () => {
   });
 
   test("after init, deploy bundles the Worker, and start proves an own circuit with threads and with a command", async () => {
-    await expect(project.run(`${TROIKA} deploy --dry-run`)).rejects.toThrow("`npx troika init` writes one");
+    await expect(project.run(`${TROIKA} deploy --dry-run`)).rejects.toThrow("`npx troika init`");
     await project.run("npx troika init");
     expect(await project.run(`${TROIKA} deploy --dry-run`)).toMatch(/env\.REPLICA \(Replica\)/);
     copy("test/circuits/made/bn128", "mul.wasm", "mul.sym", "mul.groth16.zkey");

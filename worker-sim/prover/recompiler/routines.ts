@@ -62,10 +62,10 @@ import {
 } from "./limbs.ts";
 import {
   CELL_BYTES,
-  SLOT_TO_CELL_RATIO,
   cellAt,
   type Layout,
   SLOT_BYTES,
+  SLOT_TO_CELL_RATIO,
   SMALL_BITS,
   SMALL_LIMIT,
   VARIABLE_TAG,
