@@ -12,7 +12,7 @@ import { bn254 } from "../src/proofs/curves/bn254.ts";
 import { compiled } from "../src/proofs/poseidon/poseidon.ts";
 import { circuitDefinition, registeredVerifier } from "../src/proofs/registered/index.ts";
 import type { Steps } from "../src/proofs/steps.ts";
-import { SIGNALS_MAX } from "../src/proofs/systems/catalog.ts";
+import { SIGNALS_MAX } from "../src/proofs/systems/bounds.ts";
 import { keyVerifier } from "../src/proofs/systems/circom/protocol.ts";
 import { installBb } from "../src/proofs/systems/noir/bb-wasm.ts";
 import { protocols } from "../src/proofs/systems/protocols.ts";

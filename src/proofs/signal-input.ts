@@ -2,7 +2,7 @@
 // understand it alike. Errors name a signal and never show a value.
 
 import { ExactNumber } from "./exact-numbers.ts";
-import { SIGNALS_MAX } from "./systems/catalog.ts";
+import { SIGNALS_MAX } from "./systems/bounds.ts";
 import { InvalidField } from "./systems/system.ts";
 
 export { InvalidField };

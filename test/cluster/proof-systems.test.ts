@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
-import { SIGNALS_MAX } from "../../src/proofs/systems/catalog.ts";
+import { SIGNALS_MAX } from "../../src/proofs/systems/bounds.ts";
 import { systemCapabilities } from "../../src/proofs/systems/index.ts";
 import { recorded, SCHEMES } from "../circuits/index.ts";
 import { trapdoor } from "../proofs/trapdoor.ts";

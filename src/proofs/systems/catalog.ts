@@ -1,8 +1,5 @@
 // The names and traits of the proof systems. It imports nothing, so that the dashboard's page stays small.
 
-/** Public signals of one circuit, each element of a list counted. */
-export const SIGNALS_MAX = 4_096;
-
 /** Every trait is required, and each answers one question, so a new system gets no behaviour by default. */
 export interface SystemFacts {
   readonly title: string;

@@ -5,7 +5,7 @@ import { curveNamed } from "../../curves/index.ts";
 import { decimalBelow } from "../../elements.ts";
 import { Malformed } from "../../malformed.ts";
 import { utf8Length } from "../../utf8.ts";
-import { SIGNALS_MAX } from "../catalog.ts";
+import { SIGNALS_MAX } from "../bounds.ts";
 import { commonFields, isNestedUpTo } from "../fields.ts";
 import { COMMITMENT_HASHES } from "../gnark/hashes.ts";
 import type { Dialect, Fields, Protocol } from "./protocol.ts";

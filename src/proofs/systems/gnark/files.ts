@@ -4,7 +4,7 @@
 import { readBytes } from "../../bytes.ts";
 import { Malformed } from "../../malformed.ts";
 import { inItsOwnTurn, type Steps } from "../../steps.ts";
-import { SIGNALS_MAX } from "../catalog.ts";
+import { SIGNALS_MAX } from "../bounds.ts";
 import { type Fields, isObject, only } from "../circom/protocol.ts";
 import { Decoder, WORD_BYTES } from "./decoder.ts";
 import { COMMITMENTS_MAX } from "./hashes.ts";

@@ -6,7 +6,7 @@ import { byteCount } from "../../byte-count.ts";
 import { FIELD_ORDER, parseDecimal } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 import { inOneStep } from "../../steps.ts";
-import { SIGNALS_MAX } from "../catalog.ts";
+import { SIGNALS_MAX } from "../bounds.ts";
 import { circuitInput, signalDifference } from "../circom/statement.ts";
 import { commonFields } from "../fields.ts";
 import type { ProofSystem } from "../system.ts";
