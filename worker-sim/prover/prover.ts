@@ -137,15 +137,16 @@ export function createProver({
   }
 
   async function threadJob(job: ProofJob, task_files: TaskFiles | undefined): Promise<ThreadJob> {
-    const { circuit: name, task_id, input } = job;
+    const { circuit: name, task_id, input, max_runtime_ms } = job;
     const circuit = registered.get(name);
-    if (circuit === undefined || cache === undefined) return { circuit: name, task_id, input };
+    if (circuit === undefined || cache === undefined)
+      return { circuit: name, task_id, input, max_runtime_ms };
     const { wasm, zkey } = await filesOf(circuit, cache);
     if (((wasm ?? task_files?.witness) === undefined && !circuit.witness_only) || zkey === undefined) {
       throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
     }
     zkeys.set(name, zkey);
-    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files };
+    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files, max_runtime_ms };
   }
 
   const prover: ThreadProver = {

@@ -58,7 +58,10 @@ interface Entry {
   readonly zkey: string;
   /** The CPU time that the original has taken since the last attempt to recompile it. */
   spentMs: number;
+  /** The original's slowest witness. */
   slowestMs: number;
+  /** The slowest job, including its proof. */
+  slowestJobMs: number;
   recompiled: Recompiled | undefined;
   /** Whether `recompiled` has matched the original at least once. */
   isChecked: boolean;
@@ -121,8 +124,13 @@ export class RecompiledCalculators {
   ): Promise<Answer> {
     const entry = this.#entryFor(job);
     if (entry === undefined) return prove(job, signal);
-    const proveWith = (plan: WitnessPlan, abort = signal) =>
-      prove({ ...job, plan }, abort).finally(() => this.#record(entry, plan, job.circuit));
+    const proveWith = (plan: WitnessPlan, abort = signal) => {
+      const startMs = performance.now();
+      return prove({ ...job, plan }, abort).finally(() => {
+        entry.slowestJobMs = Math.max(entry.slowestJobMs, performance.now() - startMs);
+        this.#record(entry, plan, job.circuit);
+      });
+    };
     const plan = this.#planFor(entry, job);
     if (plan.recompiled === undefined) return proveWith(plan);
 
@@ -175,6 +183,7 @@ export class RecompiledCalculators {
       zkey,
       spentMs: 0,
       slowestMs: 0,
+      slowestJobMs: 0,
       recompiled: undefined,
       isChecked: false,
       usesUntilComparison: 0,
@@ -184,7 +193,9 @@ export class RecompiledCalculators {
     return entry;
   }
 
-  #planFor(entry: Entry, { task_id }: ThreadJob): WitnessPlan {
+  #planFor(entry: Entry, { task_id, max_runtime_ms = Infinity }: ThreadJob): WitnessPlan {
+    // A rerun shares the attempt's time limit, which must therefore cover a hang and two proofs.
+    if (max_runtime_ms < 2 * (entry.slowestMs + GRACE_MS + entry.slowestJobMs)) return newPlan();
     if (entry.recompiled === undefined || this.#failedTasks.has(task_id)) return newPlan();
     const plan = newPlan(entry.recompiled, !entry.isChecked || entry.usesUntilComparison === 0);
     entry.usesUntilComparison = (plan.compare ? COMPARE_EVERY : entry.usesUntilComparison) - 1;

@@ -21,7 +21,7 @@ export interface ThreadProof {
   readonly public_inputs: readonly string[];
 }
 
-export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input"> {
+export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input" | "max_runtime_ms"> {
   /** Paths of the files of a registered circuit. Those of built-in circuits are in this project. */
   readonly files?: CircuitFiles;
   /** The registered hash of `files.wasm`. */

@@ -153,6 +153,12 @@ test("invalid tasks and cancellations don't count against the recompiled calcula
   expect(events).toEqual([]);
 });
 
+test("a task uses the original calculator if a rerun wouldn't fit in its time limit", async () => {
+  const { usesTwin } = await startWithTwin();
+  expect(await usesTwin({ max_runtime_ms: 2_000 })).toBe(false);
+  expect(await usesTwin({ max_runtime_ms: 3_600_000 })).toBe(true);
+});
+
 test("the witnesses decide whether the calculator is to blame, however the proofs end", async () => {
   const files = circuitFiles("mul");
   const original = (await loadCalculator(readFileSync(files.wasm))) ?? expect.unreachable();
