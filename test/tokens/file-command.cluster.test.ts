@@ -99,7 +99,7 @@ test("a secret that is too large is not deployed, and one that has become empty 
     sha256: "0".repeat(64),
   }));
   writeFileSync(file, JSON.stringify({ OTHER: "kept", TROIKA_TOKENS: JSON.stringify(entries) }));
-  expect(() => requireDeployable(file)).toThrow("Cloudflare allows 5120");
+  expect(() => requireDeployable(file)).toThrow("Cloudflare allows only 5120");
   await token("prover-0", "--revoke");
   requireDeployable(file);
   await token("prover-46", "--revoke");

@@ -39,7 +39,7 @@ export async function startCoordinator(): Promise<Coordinator> {
     const [, , , kind = "", id = "", action = ""] = path.split("/");
     // Pages of one circuit.
     if (kind.startsWith("circuits")) {
-      const place = Number(kind.split("cursor=")[1] ?? 0);
+      const place = Number(new URLSearchParams(kind.split("?")[1]).get("cursor"));
       const next = place + 1 < coordinator.circuits.length ? { next_cursor: String(place + 1) } : {};
       return { items: coordinator.circuits.slice(place, place + 1), ...next };
     }
