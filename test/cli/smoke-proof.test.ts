@@ -83,7 +83,7 @@ test("smoke does not cancel a task that was there before", async () => {
 });
 
 test("flags that name only a part of a task are refused", async () => {
-  await expect(smoke("--input", "{}")).rejects.toThrow("--circuit is missing");
-  await expect(smoke("--circuit", "own-mul")).rejects.toThrow("--input is missing");
+  await expect(smoke("--input", "{}")).rejects.toThrow("--circuit flag is missing");
+  await expect(smoke("--circuit", "own-mul")).rejects.toThrow("--input flag is missing");
   await expect(mul(5, "--no-proof")).rejects.toThrow("can't be used with --no-proof");
 });

@@ -203,6 +203,6 @@ describe("with BENCH=on", () => {
       expect(await taskOf(bench, offer.task_id)).toMatchObject(ended);
     }
     const { status, body } = await bench.post("/api/v1/tasks/noop", { data: "x".repeat(101) });
-    expect([status, body.error]).toEqual([400, "data must have at most 100 bytes"]);
+    expect([status, body.error]).toEqual([400, "data must be at most 100 bytes"]);
   });
 });

@@ -113,7 +113,7 @@ describe("with two of three replicas stopped", () => {
       log_index: null,
       message: expect.stringContaining("nothing was changed"),
     });
-    for (const read of refused.slice(5)) expect(read.body.detail).toContain("?consistency=stale");
+    for (const read of refused.slice(5)) expect(read.body.http_hint).toContain("?consistency=stale");
 
     for (const prefix of ["", `/replicas/${running}`]) {
       const events = await cluster.json(`${prefix}/events?consistency=stale`);

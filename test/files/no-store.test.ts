@@ -35,7 +35,10 @@ test("a dry run of circuits add is refused as the real command is", async () => 
       troika("circuits", "add", "tried", ...flags, ...more, "--url", plain.url).catch(({ message }) =>
         message.replace(/request [\w-]+/, ""),
       );
-    expect(await add("--dry-run")).toEqual(await add());
+    expect(String(await add()).split("\n")).toEqual([
+      await add("--dry-run"),
+      expect.stringContaining("wasn't uploaded"),
+    ]);
     expect(await add()).toContain("S3_URL");
   }
 });

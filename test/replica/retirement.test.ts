@@ -99,6 +99,6 @@ test("replicas whose hints may lead to one region share its memory", () => {
 
 test("a hint outside the jurisdiction is refused", () => {
   expect(() => parseConfiguration({ JURISDICTION: "eu", LOCATION_HINTS: "weur,eeur,wnam" })).toThrow(
-    "only weur and eeur",
+    "limited to weur and eeur",
   );
 });

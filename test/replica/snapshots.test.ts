@@ -169,7 +169,7 @@ describe("a snapshot that was changed on its way", () => {
         logs.some((line) => line.includes("snapshot: installed")),
       );
       expect(garbled).toBe(1);
-      const refusals = logs.filter((line) => /snapshot: from \S+ refused: .* rows with digest/.test(line));
+      const refusals = logs.filter((line) => /snapshot: from \S+ rejected: .* rows with digest/.test(line));
       expect(refusals).toHaveLength(1);
       const [, kept] = /installed index=\d+ rows=\d+ kept=(\d+)/.exec(logs.join("\n")) ?? [];
       expect(Number(kept)).toBeGreaterThan(50);

@@ -5,7 +5,8 @@
 import { circuitPauseMs } from "./decisions.ts";
 import type { WorkerProblem } from "./problems.ts";
 
-const ADVICE = "Restart the pool with the right program, or register this program under a new name.";
+/** Keep this short. The cluster truncates a long reason, which must still show both program keys. */
+const ADVICE = "Restart the pool with the right program, or register this one.";
 
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
