@@ -33,7 +33,9 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of one replica", 
     await page.goto(`/dashboard#/tasks/${task_id}`);
     await page.getByRole("link", { name: "Connect a worker", exact: true }).waitFor();
     await page.getByRole("button", { name: "Cancel" }).waitFor();
-    expect.soft((await page.locator(".task").allInnerTexts()).join().match(/no worker/gi)).toHaveLength(1);
+    expect
+      .soft((await page.locator(".task").allInnerTexts()).join().match(/no (worker|pool)/gi))
+      .toHaveLength(1);
     for (const [view, last] of [
       ["cluster", "Replication"],
       ["", "Needs attention"],

@@ -94,7 +94,7 @@ test("the host ends if workerd never starts", async () => {
   writeFileSync(join(directory, "storage", "troika-replica"), "");
   const host = serve(directory);
   await expect.poll(() => host.exit, PATIENT).toBe(1);
-  expect(host.errors).toContain("ended 6 times within a minute");
+  expect(host.errors).toContain("stopped 6 times within a minute");
 });
 
 test.each(["a closed pipe", "a full disk"])("the host serves while its log goes to %s", async (kind) => {
