@@ -35,10 +35,8 @@ test("a dry run of circuits add is refused as the real command is", async () => 
       troika("circuits", "add", "tried", ...flags, ...more, "--url", plain.url).catch(({ message }) =>
         message.replace(/request [\w-]+/, ""),
       );
-    expect(String(await add()).split("\n")).toEqual([
-      await add("--dry-run"),
-      expect.stringContaining("wasn't uploaded"),
-    ]);
+    // Only a real upload adds a line about the file that it was sending.
+    expect(await add("--dry-run")).toEqual(String(await add()).replace(/\n.* wasn't uploaded\.$/, ""));
     expect(await add()).toContain("S3_URL");
   }
 });
