@@ -257,8 +257,11 @@ test("a host without its data receives no requests, and a lost quorum doesn't ma
     return responses.every(({ status }) => status !== 200);
   });
   for (const _ of NAMES) expect(await send("/livez")).toMatchObject({ status: 200 });
-  for (const response of await Promise.all([write(), write(), read(), read()]))
-    expect(response).toMatchObject({ status: 503, text: expect.stringContaining('"code"') });
+  for (const { status, text } of await Promise.all([write(), write(), read(), read()])) {
+    // The error must be Troika's. A write that timed out at a replica has an unknown outcome.
+    const { code } = JSON.parse(text);
+    expect([status, code]).toEqual([code === "commit-outcome-unknown" ? 504 : 503, expect.any(String)]);
+  }
   await serve("coordinator-1");
   await expectAllServed();
 });
