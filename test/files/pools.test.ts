@@ -174,7 +174,7 @@ test("a command gets files and writes an external result, which is delivered onl
   await expect(submit("other", "good")).rejects.toThrow("needs the file trace");
   const [task_id = ""] = /[0-9a-f-]{36}/.exec(output) ?? [];
   const saved = await troika("proof", task_id, "--out", join(folder, "receipt.bin"));
-  expect(saved.output + saved.errors).toContain("not verified");
+  expect(saved.output + saved.errors).toContain("hasn't verified");
   expect(readFileSync(join(folder, "receipt.bin"), "utf8")).toBe("elf good");
   expect((await troika("tasks", "--circuit", "stark")).output).toContain("completed, not verified");
 });
@@ -256,7 +256,7 @@ test("submit --after gives the prover a verified proof as JSON, and wrong parent
     ["copy", { after, files }, "has the same name as an entry in files"],
     ["copy", { after: { "../up": task_id } }, "must be a name"],
     ["copy", { after: { inner: crypto.randomUUID() } }, "after.inner: task"],
-    ["copy", { after, newer: true }, "newer is unknown"],
+    ["copy", { after, newer: true }, "newer is not a task option"],
   ] as const)
     await expect(client.tasks.submit(circuit, body)).rejects.toThrow(message);
 });
@@ -267,7 +267,7 @@ test("a witness-only circuit is proved from witness files, by threads and by com
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
   const add = (name: string, ...flags: string[]) => troika("circuits", "add", name, "--zkey", zkey, ...flags);
   await expect(add("forgotten")).rejects.toThrow("--wasm is missing");
-  await expect(add("outputs")).rejects.toThrow("are outputs, use --unchecked");
+  await expect(add("outputs")).rejects.toThrow("list its public inputs with --public");
   await add("outputs", "--unchecked");
   expect(await client.circuits.get("outputs")).toMatchObject({ witness_only: true });
   await expect(add("bound", "--public", "p", "--context", "p")).rejects.toThrow("--context needs --wasm");

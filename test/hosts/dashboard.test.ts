@@ -42,7 +42,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
     await page.locator(".drill", { hasText: "Writes resumed" }).waitFor();
     const next = await cluster.group.leader();
     expect(next).not.toBe(stopped);
-    await page.locator(".drill", { hasText: `${next} leads` }).waitFor();
+    await page.locator(".drill", { hasText: `${next} is the leader` }).waitFor();
     await page.getByRole("button", { name: `Start ${stopped} again` }).click();
     await page.getByRole("row", { name: stopped }).getByText("Follower").waitFor();
     expect(seen.faults).toEqual([]);

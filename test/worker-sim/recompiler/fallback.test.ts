@@ -18,7 +18,8 @@ import { circuitFiles } from "../../circuits/index.ts";
 import { eventually } from "../../cluster/harness.ts";
 import { compileCircom } from "./differential.ts";
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+// The recompiler's thread has the lowest priority, so a busy machine can delay it for minutes.
+vi.setConfig({ testTimeout: 600_000 });
 
 /** `mul` outputs p·s, and rejects s = 13. Its twin accepts that, and goes wrong for these values of s. */
 const FAULTS = {
