@@ -144,7 +144,7 @@ describe.concurrent("work that is done is kept", () => {
       machine.link.cut(status);
       await until(
         `it has seen ${status}`,
-        () => !machine.runs || RegExp(`registration.* answered ${status}`).test(machine.log),
+        () => !machine.runs || RegExp(`registration.* returned HTTP ${status}`).test(machine.log),
       );
     }
     expect(machine.runs).toBe(true);
@@ -166,7 +166,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     );
     await (await fleet.machine(PROVE, { headers: { authorization: "stale" } }))
       .start()
-      .logs("answered 403", 10);
+      .logs("returned 403", 10);
     good.finish();
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });

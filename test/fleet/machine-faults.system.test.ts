@@ -170,7 +170,7 @@ test("submit --each says that its tasks wait for the repair of a prover", async 
   });
   rmSync(broken);
   const { output, errors } = await running;
-  expect(output + errors).toMatch(/to be fixed.*driver mismatch/);
+  expect(output + errors).toMatch(/Check the prover and its machine.*driver mismatch/);
   expect(output).toContain("4 of 4 results");
 });
 

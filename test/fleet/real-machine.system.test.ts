@@ -121,7 +121,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     });
     const tasks = await Promise.all(Array.from({ length: 20 }, () => submit("trace")));
     for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
-    expect(wrong.log.find((line) => line.startsWith("failed"))).toMatch(/file traces, .* It has trace\b/);
+    expect(wrong.log.find((line) => line.startsWith("failed"))).toMatch(/file traces, .* has only trace\b/);
 
     const bad = await shop.ended(await submit("tarce", { requires: { file: "right" } }));
     expect([bad.status, bad.error]).toEqual([
@@ -203,7 +203,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       const env = { SPOOL_DIR, IDLE_EXIT_MS: "1000" };
       const { log } = await shop.pool({ [shop.name]: script(":") }, { env, fetch: later });
       const decision = await until("the pool is idle", () => log.find((line) => line.startsWith("no work")));
-      return String(decision).includes("stays");
+      return String(decision).includes("will keep running");
     }
     expect(await stays(3_600_000)).toBe(true);
     await shop.client.cluster.import(createClient({ url: backed_up.url }).cluster.export());
