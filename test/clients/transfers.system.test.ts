@@ -61,7 +61,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     each(ALL, "is refused by its size alone if the file is too large", async ({ ask, relays }) => {
       const path = written(Buffer.alloc(0));
       truncateSync(path, FILE_BYTES_MAX + 1);
-      const message = expect.stringContaining(`at most ${FILE_BYTES_MAX} bytes`);
+      const message = expect.stringContaining(`limit of ${FILE_BYTES_MAX} bytes`);
       const error = { code: "too-large", message, retryable: false };
       expect(await ask({ do: "upload", path })).toMatchObject({ error });
       const request = { files: { block: path } };

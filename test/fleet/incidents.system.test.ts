@@ -144,7 +144,7 @@ describe.concurrent("work that is done is kept", () => {
       machine.link.cut(status);
       await until(
         `it has seen ${status}`,
-        () => !machine.runs || RegExp(`registration.* returned HTTP ${status}`).test(machine.log),
+        () => !machine.runs || RegExp(`regist.* returned HTTP ${status}`).test(machine.log),
       );
     }
     expect(machine.runs).toBe(true);

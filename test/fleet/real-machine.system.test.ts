@@ -126,7 +126,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     const bad = await shop.ended(await submit("tarce", { requires: { file: "right" } }));
     expect([bad.status, bad.error]).toEqual([
       "failed",
-      expect.stringMatching(/^invalid-input: .* It has tarce/),
+      expect.stringMatching(/^invalid-input: .* has only tarce/),
     ]);
   });
 
