@@ -13,10 +13,10 @@ process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/no
 
 /** Their tests leave nothing in modules that another file could notice, unless they replace a module. */
 const SHARING =
-  /^test\/(raft|state-machine|proofs|api|dashboard|simulation|replica|cluster|cli|client|files|backup|upgrade|docs)\/|^test\/router\/.*\.cluster\./;
+  /^test\/(raft|state-machine|proofs|api|dashboard|replica|cluster|cli|client|files|backup|upgrade|docs)\/|^test\/router\/.*\.cluster\./;
 const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\b(sharedThread|installPoseidon)\b/;
 /** Node loads these itself, because Vite makes each use of an import slower. So they cannot use `vi.mock`. */
-const NATIVE = /^test\/fleet-simulation\//;
+const NATIVE = /^test\/simulated-fleet\//;
 
 /**
  * A process of its own costs a file most of a second. So the files of a project `…-shared` share processes and modules,

@@ -6,7 +6,7 @@
  */
 import { type Http, httpTo } from "../test/support/generator.ts";
 import { startHosts } from "../test/support/hosts.ts";
-import { spread } from "../worker-sim/pool/spread.ts";
+import { spread } from "../worker-sim/pool/connection/spread.ts";
 import { median } from "./figure.ts";
 import { verifiedLoad, WORKERS } from "./verified.ts";
 import { processorMs } from "./vitals.ts";

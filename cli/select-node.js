@@ -81,7 +81,7 @@ function privateNode() {
   return path;
 }
 
-/** Returns the flags that this process lacks to run WebAssembly under `ulimit -v`. worker-sim/prover/address-space.ts explains them. */
+/** Returns the flags that this process lacks to run WebAssembly under `ulimit -v`. worker-sim/machine/address-space.ts explains them. */
 function missingFlags() {
   const [limits, no_guards] = ["/proc/self/limits", "--disable-wasm-trap-handler"];
   if (process.execArgv.includes(no_guards) || !existsSync(limits)) return [];

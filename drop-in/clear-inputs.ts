@@ -5,7 +5,7 @@
 import type { RegisteredCircuit } from "../src/api/circuits.ts";
 import { rootOf } from "../src/proofs/signal-input.ts";
 import { printable } from "../src/telemetry/printable.ts";
-import { type Calculator, loadCalculator } from "../worker-sim/prover/calculator.ts";
+import { type Calculator, loadCalculator } from "../worker-sim/prover/calculator/calculator.ts";
 import { assertFits, bytesAt, type LocalKey, withSource } from "./local-files.ts";
 import type { FileArgument } from "./types.ts";
 

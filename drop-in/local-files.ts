@@ -8,7 +8,7 @@ import {
   PROTOCOLS,
   type Protocol,
   type WitnessShape,
-} from "../worker-sim/prover/binary-files.ts";
+} from "../worker-sim/prover/files/binary-files.ts";
 import type { FileArgument } from "./types.ts";
 
 export interface LocalKey extends WitnessShape {

@@ -2,7 +2,7 @@
 import type { RegisteredCircuit } from "../src/api/circuits.ts";
 import { hasCode } from "../src/client/errors.ts";
 import { readSignals, toElement } from "../src/proofs/signal-input.ts";
-import type { Protocol } from "../worker-sim/prover/binary-files.ts";
+import type { Protocol } from "../worker-sim/prover/files/binary-files.ts";
 import {
   assertPublic,
   namedPublicValues,

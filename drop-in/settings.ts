@@ -1,7 +1,7 @@
 /** The variables that configure `troika/snarkjs`. They are read at each call, so a program can set them after its imports. */
 import { isRecipient } from "../src/client/age.ts";
 import { type Client, createClient } from "../src/client/index.ts";
-import { tokenFile } from "../worker-sim/pool/token-file.ts";
+import { tokenFile } from "../worker-sim/pool/connection/token-file.ts";
 
 export interface Settings {
   readonly client: Client;

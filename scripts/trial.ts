@@ -11,14 +11,17 @@ interface Trial {
 const TRIALS: Readonly<Record<string, Trial>> = {
   simulate: {
     about: "simulates Raft with one seed: --seed 42 [--minimize] [--transcript]",
-    run: ["test/simulation/simulate.ts"],
+    run: ["test/raft/simulation/simulate.ts"],
   },
-  soak: { about: "simulates Raft with many seeds: --from 1 --to 10000", run: ["test/simulation/soak.ts"] },
-  fleet: { about: "simulates fleets: --seed 1 [--to 2000]", run: ["test/fleet-simulation/simulate.ts"] },
+  soak: {
+    about: "simulates Raft with many seeds: --from 1 --to 10000",
+    run: ["test/raft/simulation/soak.ts"],
+  },
+  fleet: { about: "simulates fleets: --seed 1 [--to 2000]", run: ["test/simulated-fleet/simulate.ts"] },
   "large-incidents": {
     about: "repeats two incidents of the fleet simulation with 50 machines",
     run: ["scripts/vitest.js", "run"],
-    variables: { TRIAL_FILE: "test/fleet-simulation/large-incidents.ts" },
+    variables: { TRIAL_FILE: "test/simulated-fleet/large-incidents.ts" },
   },
   month: {
     about: "simulates 30 days of use",
@@ -77,7 +80,7 @@ const TRIALS: Readonly<Record<string, Trial>> = {
   "released-pools": {
     about: `runs the pool of each release with this cluster, and this pool and the job helpers with the last release.
       It needs git history, Python, Rust and Go`,
-    run: ["test/fleet/releases.ts"],
+    run: ["test/real-fleet/releases.ts"],
   },
   backup: {
     about: "restores and backs up 20,000 files on a real host, and prints the times",

@@ -79,6 +79,40 @@ const CLI_LAYERS = [
   ["main.ts"],
 ];
 
+/** The same rule holds among the directories and files of `worker-sim`. */
+const WORKER_SIM_LAYERS = [
+  ["log.ts", "failures", "artifacts", "circuits", "poseidon.ts", "snarkjs.d.ts"],
+  ["machine", "contract"],
+  ["results"],
+  ["sealed", "subprocess"],
+  ["prover"],
+  ["commands"],
+  ["pool"],
+];
+
+/** The same rule holds among the directories and files of `worker-sim/prover`. */
+const PROVER_LAYERS = [
+  ["files", "second-opinion.ts"],
+  ["common"],
+  ["groth16", "plonk", "recompiler"],
+  ["built-in", "calculator"],
+  ["thread-job.ts"],
+  ["thread", "dispatch", "downloads"],
+  ["noir", "rapidsnark.ts"],
+  ["thread-prover.ts", "memory-estimate.ts"],
+];
+
+/** The same rule holds among the directories and files of `worker-sim/pool`. */
+const POOL_LAYERS = [
+  ["decisions.ts", "metrics.ts", "connection", "function-input.ts"],
+  ["delivery", "configuration.ts"],
+  ["jobs", "storage.ts", "idle-exit.ts"],
+  ["worker"],
+  ["circuits"],
+  ["pool.ts"],
+  ["run.ts", "library.ts"],
+];
+
 type Imports = ReadonlyMap<string, readonly string[]>;
 
 function partOf(file: string): string {
@@ -143,15 +177,17 @@ test.each([
   ["src/replica", REPLICA_LAYERS],
   ["src/state-machine", STATE_MACHINE_LAYERS],
   ["cli", CLI_LAYERS],
+  ["worker-sim", WORKER_SIM_LAYERS],
+  ["worker-sim/prover", PROVER_LAYERS],
+  ["worker-sim/pool", POOL_LAYERS],
 ])("the parts of %s import only lower parts", (folder, layers) => {
-  const isInside = (file: string) => partOf(file) === folder;
+  const isInside = (file: string) => file.startsWith(`${folder}/`);
   const inside = new Map(
     [...imports].filter(([file]) => isInside(file)).map(([file, names]) => [file, names.filter(isInside)]),
   );
-  expect(inside.size).toBeGreaterThan(50);
-  expect(againstDirection(inside, layers, (file) => file.slice(folder.length).split("/")[1] ?? "")).toEqual(
-    [],
-  );
+  const part = (file: string) => file.slice(folder.length).split("/")[1] ?? "";
+  expect(new Set([...inside.keys()].map(part))).toEqual(new Set(layers.flat()));
+  expect(againstDirection(inside, layers, part)).toEqual([]);
 });
 
 test("there are no import cycles outside the tests", () => {

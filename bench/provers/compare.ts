@@ -12,7 +12,7 @@ import { createClient } from "../../src/client/index.ts";
 import { checkOut } from "../../test/support/checkout.ts";
 import { startWorkerd } from "../../test/support/workerd.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
-import { startThreads, type Threads } from "../../worker-sim/prover/threads.ts";
+import { startThreads, type Threads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { lineOf } from "../figure.ts";
 import { startPool } from "../pool.ts";
 import { processorMs } from "./cpu-time.ts";

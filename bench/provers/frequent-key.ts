@@ -9,8 +9,8 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 import { writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { freePort } from "../../test/support/ports.ts";
-import { DERIVED_PREFIX } from "../../worker-sim/artifacts/room.ts";
-import { readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { DERIVED_PREFIX } from "../../worker-sim/artifacts/eviction.ts";
+import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { DERIVED_FORMAT, encodeDerived } from "../../worker-sim/prover/built-in/derived-file.ts";
 import { enableAvx2 } from "../../worker-sim/prover/common/avx2.ts";
 import { mclReady } from "../../worker-sim/prover/common/mcl.ts";

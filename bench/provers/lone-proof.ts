@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { type Contender, forkedContender, printComparison, timeInTurns } from "./compare.ts";
 import { peerContender, WARM_UP } from "./whole-task.ts";
 

@@ -12,10 +12,10 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Machine } from "../../worker-sim/pool/machine.ts";
-import { WITNESS_HEAD_BYTES } from "../../worker-sim/prover/binary-files.ts";
+import { Machine } from "../../worker-sim/machine/admission-control.ts";
+import { WITNESS_HEAD_BYTES } from "../../worker-sim/prover/files/binary-files.ts";
 import { estimateOf, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 
 const SWITCH_PROOFS_MAX = 20;
 const text = { type: "string" } as const;

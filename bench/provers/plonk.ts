@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../../test/cluster/harness.ts";
 import { addCircuit } from "../../testing/add-circuit.ts";
-import { readProvingKey } from "../../worker-sim/prover/binary-files.ts";
+import { readProvingKey } from "../../worker-sim/prover/files/binary-files.ts";
 import { startPool } from "../pool.ts";
 import { type Contender, printComparison, timeInTurns } from "./compare.ts";
 import { poseidonJob } from "./poseidon-chain.ts";

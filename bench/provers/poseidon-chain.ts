@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { trapdoorKey, trapdoorPowers } from "../../test/circuits/trapdoor-key.ts";
-import type { Protocol } from "../../worker-sim/prover/binary-files.ts";
+import type { Protocol } from "../../worker-sim/prover/files/binary-files.ts";
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import { cachedPath, compile } from "./compile.ts";
 

@@ -3,10 +3,11 @@
 // compare.ts forks this file with the URL of the checkout and the number of cores. Each message is a job, and is answered when it is proved.
 
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
-import type * as threads from "../../worker-sim/prover/threads.ts";
+import type * as threads from "../../worker-sim/prover/dispatch/threads.ts";
+import { proverModule } from "./prover-module.ts";
 
 const [checkout, cores] = [process.argv[2], Number(process.argv[3])];
-const { startThreads }: typeof threads = await import(new URL("worker-sim/prover/threads.ts", checkout).href);
+const { startThreads }: typeof threads = await import(proverModule(checkout, "dispatch", "threads.ts"));
 const { GROTH16_PROVER } = process.env;
 const off = GROTH16_PROVER === "snarkjs";
 const { run, close } = startThreads(cores, off ? 1 : cores, {

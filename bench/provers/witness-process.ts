@@ -6,9 +6,10 @@ import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { readSignals } from "../../src/proofs/signal-input.ts";
-import type * as Calculators from "../../worker-sim/prover/calculator.ts";
+import type * as Calculators from "../../worker-sim/prover/calculator/calculator.ts";
 import { recompile } from "../../worker-sim/prover/recompiler/recompile.ts";
 import { processorMs } from "./cpu-time.ts";
+import { proverModule } from "./prover-module.ts";
 
 export interface Turn {
   readonly ms: number;
@@ -21,7 +22,9 @@ const [kind, checkout, program = "", input = "", output = ""] = process.argv.sli
 
 async function prepare(): Promise<() => Uint8Array | undefined> {
   if (kind === "C++") return () => void execFileSync(program, [input, output]);
-  const { loadCalculator }: typeof Calculators = await import(`${checkout}worker-sim/prover/calculator.ts`);
+  const { loadCalculator }: typeof Calculators = await import(
+    proverModule(checkout, "calculator", "calculator.ts")
+  );
   const calculator = await loadCalculator(readFileSync(program));
   if (calculator === undefined) throw new Error("Calculators from circom 1 can't be recompiled.");
   const signals = () => readSignals(JSON.parse(readFileSync(input, "utf8")), "input");

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../test/cluster/harness.ts";
-import { openWorkshop, script } from "../../test/fleet/workshop.ts";
+import { openWorkshop, script } from "../../test/real-fleet/workshop.ts";
 
 const WORKERS = 4;
 const BACKLOG = 42;

@@ -8,7 +8,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { eventually, ready, startCluster } from "../../test/cluster/harness.ts";
-import { openWorkshop, resident, script } from "../../test/fleet/workshop.ts";
+import { openWorkshop, resident, script } from "../../test/real-fleet/workshop.ts";
 import { checkOut } from "../../test/support/checkout.ts";
 import type { Figure, Section } from "../figure.ts";
 import { measureUrgent, URGENT_TITLE } from "./fleet-urgent.ts";

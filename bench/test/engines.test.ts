@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { folder } from "../../test/worker-sim/groth16/changed-keys.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { fittedKey } from "../provers/fitted-key.ts";
 
 type Report = { readonly workers: readonly Report[] };

@@ -19,13 +19,13 @@ import {
   numbersIn,
   VERSIONS,
 } from "../../src/proofs/systems/noir/format.ts";
-import { BadFile } from "../../worker-sim/prover/binary-files.ts";
+import { BadFile } from "../../worker-sim/prover/files/binary-files.ts";
 import { type BbOptions, CRS_FILE, openBb, POINT_BYTES } from "../../worker-sim/prover/noir/bb.ts";
 import { requireNoirPackages } from "../../worker-sim/prover/noir/packages.ts";
-import { type Program, readProgram } from "../../worker-sim/prover/noir/program.ts";
+import { type Program, readProgram } from "../../worker-sim/prover/files/noir-program.ts";
 import { createNoirProver } from "../../worker-sim/prover/noir/prover.ts";
-import { ProverError } from "../../worker-sim/prover/prover-error.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import type { Target } from "../connection/target.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { checked, type Defined } from "./define.ts";

@@ -4,7 +4,7 @@ import type { Client } from "../../src/client/index.ts";
 import type { ListedInput } from "../../src/proofs/input-list.ts";
 import { inputList } from "../../src/proofs/systems/circom/definition.ts";
 import { RULE } from "../../src/state-machine/rules.ts";
-import type { Calculator } from "../../worker-sim/prover/calculator.ts";
+import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { readSymbols, sizeOf } from "./signals.ts";
 
 /** Returns undefined unless the file lists exactly the calculator's inputs, and a cluster would accept the list. */

@@ -3,7 +3,7 @@
 
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
-import type { Calculator } from "../../worker-sim/prover/calculator.ts";
+import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { chunksOf, reading } from "./source.ts";
 
 export interface Signal {

@@ -10,7 +10,7 @@ import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
 import { FILE_BYTES_MAX } from "../../src/api/constants.ts";
 import { reasonOf } from "../../src/client/errors.ts";
-import { BadFile } from "../../worker-sim/prover/binary-files.ts";
+import { BadFile } from "../../worker-sim/prover/files/binary-files.ts";
 import { chunksIn } from "../system/chunks.ts";
 import { megabytes, withProgress } from "../terminal/progress.ts";
 

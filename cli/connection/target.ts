@@ -3,7 +3,7 @@
 import { addresses } from "../../process/addresses.ts";
 import { type Client, type ClientOptions, createClient } from "../../src/client/index.ts";
 import { clusterFetch } from "../../src/client/node-fetch.ts";
-import { tokenFile } from "../../worker-sim/pool/token-file.ts";
+import { tokenFile } from "../../worker-sim/pool/connection/token-file.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { warn } from "../terminal/output.ts";
 import type { ClusterChoice } from "./flags.ts";

@@ -13,7 +13,7 @@ import { encodeBody } from "../../src/client/encode.ts";
 import { ClientError } from "../../src/client/index.ts";
 import type { Sealing } from "../../src/client/sealed.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
-import { unlessMissing } from "../../worker-sim/artifacts/room.ts";
+import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
 
 /** These refusals concern one input. Any other refusal would also meet all inputs that follow. */
 export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];

@@ -7,7 +7,7 @@ import { hash } from "node:crypto";
 import { mkdir, open, readdir, readFile, rename, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
-import { unlessMissing } from "../../worker-sim/artifacts/room.ts";
+import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
 
 /** Only the user may read this folder, because the hash of a secret input confirms a guess. */
 const RECORDS = ".troika-each";

@@ -11,7 +11,7 @@ import { Problem } from "../../process/problem.ts";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError } from "../../process/system-error.ts";
-import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
+import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { asOwnerOf } from "./ownership.ts";
 
 /** Two contenders that start together both step back, so each tries again after a random pause. */

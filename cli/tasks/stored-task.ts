@@ -5,7 +5,7 @@ import type { SealedInput } from "../../src/api/sealed.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
-import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 
 async function recordOf(client: Client, task_id: string): Promise<TaskRecord> {
   try {

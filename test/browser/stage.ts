@@ -3,7 +3,7 @@ import type { Browser } from "playwright-core";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 import { type Cluster, type ClusterOptions, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { launchBrowser } from "./browser.ts";
 
@@ -42,7 +42,7 @@ export async function openStage(settings: StageOptions = {}): Promise<Stage> {
 
 async function startPool(name: string, slots: number, client: Client): Promise<() => Promise<void>> {
   const log: string[] = [];
-  const pools = await createPoolGroup({
+  const pools = await createPool({
     configuration: readPoolConfiguration({ WORKER_ID: name, CONCURRENCY: `${slots}`, DRAIN_MS: "100" }),
     client,
     metrics: new PoolMetrics(),

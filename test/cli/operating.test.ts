@@ -7,7 +7,7 @@ import { withProgress } from "../../cli/terminal/progress.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { logLine } from "../../src/telemetry/log.ts";
 import { withoutControls } from "../../src/telemetry/printable.ts";
-import { createPoolLog } from "../../worker-sim/pool/log.ts";
+import { createPoolLog } from "../../worker-sim/log.ts";
 import { type Cluster, eventually, followersOf, ready, startCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
 

@@ -7,7 +7,7 @@ import { setTimeout } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { backoff, retryAfterMs } from "../../src/client/backoff.ts";
 import { createClient } from "../../src/client/index.ts";
-import { untilDefinite } from "../../worker-sim/pool/delivery.ts";
+import { untilDefinite } from "../../worker-sim/pool/delivery/delivery.ts";
 import { answering, errorOf, scriptedServer } from "./scripted-server.ts";
 
 const list = answering(200, { items: [] });

@@ -8,7 +8,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
 import {
   CIRCUITS,
   type CircuitName,
@@ -33,7 +33,7 @@ const log: string[] = [];
 let cluster: Cluster;
 let client: Client;
 let server: FileServer;
-let pool: PoolGroup;
+let pool: Pool;
 let running: Promise<void>;
 
 function written(content: string | Buffer): string {
@@ -79,7 +79,7 @@ beforeAll(async () => {
     const files = circuitFiles(circuit, scheme);
     await add(name, files, "--sym", files.sym);
   }
-  pool = await createPoolGroup({
+  pool = await createPool({
     configuration: readPoolConfiguration({
       TROIKA_URL: cluster.url,
       CONCURRENCY: "1",

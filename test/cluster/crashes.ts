@@ -5,7 +5,7 @@
  * there, once, and the replicas' files whether they hold the same records. Prints its seed; ends by itself.
  */
 import { parseArgs } from "node:util";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 import { Group, REPLICAS } from "../support/group.ts";
 import { pause } from "../support/load/clients.ts";
 import { startLoad } from "../support/load/load.ts";

@@ -2,7 +2,8 @@
 import { OpenAPIClientAxios } from "openapi-client-axios";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { createProver, type Prover } from "../../worker-sim/prover/prover.ts";
+import type { Prover } from "../../worker-sim/contract/prover.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 import { LONG_LEASES, prove, TestProver } from "./provers.ts";
 

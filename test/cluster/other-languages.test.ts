@@ -9,7 +9,7 @@ import { type Client, createClient, ExactNumber } from "../../src/client/index.t
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { exactValueOf, jsonTexts } from "../support/json-texts.ts";
 import fc from "../support/properties.ts";
@@ -43,7 +43,7 @@ async function inputFiles(url: string, task_ids: readonly string[]): Promise<rea
     JSON.stringify({ circuits: { copy: { run: ["cp", "{input}", "{output}"], slots: 4 } } }),
   );
   const variables = { CONCURRENCY: "1", ARTIFACTS_DIR: join(directory, "cache"), PROVERS_FILE: file };
-  const pool = await createPoolGroup({
+  const pool = await createPool({
     configuration: readPoolConfiguration(variables),
     client: own,
     metrics: new PoolMetrics(),

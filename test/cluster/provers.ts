@@ -9,7 +9,7 @@ import type {
   Registered,
 } from "../../src/api/workers.ts";
 import { circuits } from "../../src/proofs/index.ts";
-import type { Proved, Prover } from "../../worker-sim/prover/prover.ts";
+import type { Proved, Prover } from "../../worker-sim/contract/prover.ts";
 import type { Cluster, Reply } from "./harness.ts";
 
 const MERKLE = [{ name: "merkle", vk_hash: circuits.get("merkle")?.vk_hash ?? "" }];

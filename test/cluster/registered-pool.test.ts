@@ -10,7 +10,7 @@ import type { TaskAnswer } from "../../src/api/tasks.ts";
 import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
 import { flipped, sp1Fixture, ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { registerPreimage, verifying_key } from "../worker-sim/registered.ts";
@@ -30,7 +30,7 @@ const directory = mkdtempSync(join(tmpdir(), "troika-registered-"));
 const log: string[] = [];
 let cluster: Cluster;
 let server: FileServer;
-let pools: PoolGroup;
+let pools: Pool;
 let ended: Promise<void>;
 
 beforeAll(async () => {
@@ -49,7 +49,7 @@ beforeAll(async () => {
     "block-v1": { run: ["/bin/sh", "-c", HOST_PROGRAM, "prove", "{input}", "{folder}"] },
   };
   writeFileSync(file, JSON.stringify({ circuits }));
-  pools = await createPoolGroup({
+  pools = await createPool({
     configuration: readPoolConfiguration({
       WORKER_ID: "pool-1",
       CONCURRENCY: "1",

@@ -15,7 +15,7 @@ import type { LeaseOffer } from "../../src/api/workers.ts";
 import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
 import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, event, eventually, followersOf, ready, startCluster } from "./harness.ts";
@@ -41,7 +41,7 @@ const folder = mkdtempSync(join(tmpdir(), "troika-circuit-"));
 const path = (name: string) => join(folder, name);
 let cluster: Cluster;
 let server: FileServer;
-let pool: PoolGroup;
+let pool: Pool;
 let poolEnded: Promise<void>;
 let forgeable: object;
 let definition: object;
@@ -89,7 +89,7 @@ afterAll(async () => {
 
 async function startPool(): Promise<void> {
   const registered = Promise.withResolvers<void>();
-  pool = await createPoolGroup({
+  pool = await createPool({
     configuration: readPoolConfiguration({
       WORKER_ID: "pool",
       CONCURRENCY: "1",

@@ -1,7 +1,7 @@
 /** A group has everything that it acknowledged after all its processes were killed at once. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { History } from "../../src/api/history.ts";
-import type { Proved } from "../../worker-sim/prover/prover.ts";
+import type { Proved } from "../../worker-sim/contract/prover.ts";
 import { type Cluster, event, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
 import { LONG_LEASES, prove, submitTask, TestProver, taskOf } from "./provers.ts";
 import { prover } from "./shared-prover.ts";

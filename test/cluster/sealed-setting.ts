@@ -13,7 +13,7 @@ import { createClient } from "../../src/client/index.ts";
 import { startCluster } from "../../testing/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 
 /** Every secret input has these digits. */
 export const SECRET = "73105928461977";
@@ -107,7 +107,7 @@ export async function startSetting() {
     };
     const log = (...line: readonly unknown[]): void => void logs.push(JSON.stringify(line));
     const configuration = readPoolConfiguration(env);
-    const pool = await createPoolGroup({ configuration, client, metrics: new PoolMetrics(), log, env });
+    const pool = await createPool({ configuration, client, metrics: new PoolMetrics(), log, env });
     const running = pool.run();
     pools.push(() => {
       pool.drain();

@@ -5,7 +5,7 @@
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import type { Proved } from "../../worker-sim/prover/prover.ts";
+import type { Proved } from "../../worker-sim/contract/prover.ts";
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, eventually, healthyAnswer, leaderOf, ready, startCluster } from "./harness.ts";
 import { attemptsOf, prove, submitTask, TestProver, taskOf } from "./provers.ts";

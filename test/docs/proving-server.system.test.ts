@@ -12,7 +12,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup, type PoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool, type Pool } from "../../worker-sim/pool/pool.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { pythonPath } from "../clients/python-path.ts";
@@ -34,7 +34,7 @@ for line in sys.stdin:
 `;
 let cluster: Cluster;
 let client: Client;
-let pool: PoolGroup;
+let pool: Pool;
 let running: Promise<void>;
 
 beforeAll(async () => {
@@ -49,7 +49,7 @@ beforeAll(async () => {
   writeFileSync(PROVERS_FILE, example("json"));
   writeFileSync(join(folder, "prover"), PROVER, { mode: 0o700 });
   const env = { ...process.env, CONCURRENCY: "1", ARTIFACTS_DIR: join(folder, "cache"), PROVERS_FILE };
-  pool = await createPoolGroup({
+  pool = await createPool({
     configuration: readPoolConfiguration(env),
     client,
     metrics: new PoolMetrics(),

@@ -17,7 +17,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from "vi
 import { fflonk, groth16, plonk } from "../../drop-in/snarkjs.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
 import { startCluster, type TestCluster } from "../../testing/index.ts";
-import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { interceptRequests } from "../backup/support.ts";
 import { CIRCUITS, type CircuitName, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";

@@ -9,7 +9,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { groth16 } from "../../drop-in/snarkjs.ts";
 import { newIdentity } from "../../src/client/age.ts";
 import { readSignals } from "../../src/proofs/signal-input.ts";
-import { loadCalculator } from "../../worker-sim/prover/calculator.ts";
+import { loadCalculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { CIRCUITS, circuitFiles } from "../circuits/index.ts";
 
 const SECRET = "73105928461977";

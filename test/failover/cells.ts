@@ -1,6 +1,6 @@
 /** The table of failovers: every combination of a state, a fault, its victim and the first request after it. */
 
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 
 export const DIMENSIONS = {
   /** `balanced` runs on three hosts with a router each, and `cloudflare` on one platform with one address. */

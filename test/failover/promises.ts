@@ -5,8 +5,8 @@
 import { pause } from "../../src/client/channel.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
-import { createPool } from "../../worker-sim/pool/pool.ts";
-import type { Prover } from "../../worker-sim/prover/prover.ts";
+import { createPoolWorker } from "../../worker-sim/pool/worker/worker.ts";
+import type { Prover } from "../../worker-sim/contract/prover.ts";
 import { type Cell, IDLE_STATES } from "./cells.ts";
 
 /** In milliseconds from the fault. Cloudflare's election timeout is 3.3 times that of `balanced`, but a request has no more time there. */
@@ -234,7 +234,7 @@ export class Scenario {
       close: async () => {},
     };
     const identity = { worker_id: "pool", boot_id: "boot", labels: {} };
-    const pool = createPool({ ...identity, client: this.#connected, prover, threads: 2, log: ignore });
+    const pool = createPoolWorker({ ...identity, client: this.#connected, prover, threads: 2, log: ignore });
     pool.run().catch((error) => this.#ended.signal.aborted || this.broken.push(`pool: ${error}`));
     this.#ended.signal.addEventListener("abort", () => pool.stop());
     await this.#until(() => pool.pulled);

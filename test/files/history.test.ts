@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { type Client, ClientError, createClient, type StoredFile } from "../../src/client/index.ts";
 import { eventually, leaderOf, ready, startCluster } from "../cluster/harness.ts";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 import { bytesOf, hashOfStored, leaseOf, sha256Of, type Token, TROIKA_TOKENS } from "./support.ts";
 
 const SEED = Number(process.env.SEED ?? 1);

@@ -11,7 +11,7 @@ import { seal } from "../../src/client/sealed.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { InputError, type Produce, type Prove, runPool } from "../../worker-sim/pool/library.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 import { circuitFiles } from "../circuits/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
@@ -49,7 +49,7 @@ async function startPool(token: "cpu" | "gpu", settings: NodeJS.ProcessEnv): Pro
     ARTIFACTS_DIR: join(folder, token),
     ...settings,
   };
-  const pool = await createPoolGroup({
+  const pool = await createPool({
     configuration: readPoolConfiguration(env),
     client: createClient({ url: cluster.url, token }),
     metrics: new PoolMetrics(),

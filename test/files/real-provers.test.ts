@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { gnarkVector } from "../proofs/gnark/vectors.ts";
@@ -44,7 +44,7 @@ async function startPool(circuits: Readonly<Record<string, object>>) {
     ARTIFACTS_DIR: join(folder, "pool"),
     PROVERS_FILE: written("provers.json", { circuits }),
   };
-  const pool = await createPoolGroup({
+  const pool = await createPool({
     configuration: readPoolConfiguration(env),
     client,
     metrics: new PoolMetrics(),

@@ -7,7 +7,7 @@ import { readCredentials } from "../../cli/tokens/credentials.ts";
 import { ignoring } from "../../src/client/errors.ts";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 import type { BuiltWorker } from "../support/hosts.ts";
 import { type FormerHost, ONE, type Operator, statusAt } from "./operator.ts";
 

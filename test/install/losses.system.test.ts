@@ -30,7 +30,7 @@ import { readCredentials, trustAuthority } from "../../cli/tokens/credentials.ts
 import { makeToken } from "../../cli/tokens/file-tokens.ts";
 import { readTokens } from "../../cli/tokens/secrets-file.ts";
 import { LAUNCHER } from "../../process/installation.ts";
-import { lockOneOf } from "../../worker-sim/commands/machine-locks.ts";
+import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { troika } from "../cli/in-process.ts";
 import { freePort } from "../support/ports.ts";
 import { contentsOf, type FolderMachine, folderMachine, printedBy } from "./folder-machine.ts";

@@ -10,8 +10,8 @@ const seeds = Number(values.seeds);
 if (!Number.isInteger(seeds)) throw new Error("How many seeds? node test/mutation/seek.ts --seeds 1000");
 if (values.mutation !== undefined) install(values.mutation);
 
-const { scenarioOf } = await import("../simulation/scenario.ts");
-const { simulate } = await import("../simulation/simulation.ts");
+const { scenarioOf } = await import("../raft/simulation/scenario.ts");
+const { simulate } = await import("../raft/simulation/simulation.ts");
 
 function seek(): { readonly seed?: number; readonly invariant?: string } {
   for (let seed = 1; seed <= seeds; seed += 1) {

@@ -2,8 +2,8 @@
  * What is run in every runtime: whole simulated groups, and the hashes of what they did. Bundled by
  * itself for a page, and with the default export as a Worker.
  */
-import { scenarioOf } from "../simulation/scenario.ts";
-import { simulate } from "../simulation/simulation.ts";
+import { scenarioOf } from "../raft/simulation/scenario.ts";
+import { simulate } from "../raft/simulation/simulation.ts";
 
 /** A rolling hash for each seed from 1 on, over everything that the replicas sent, wrote and applied. */
 export function hashesOf(seeds: number): readonly string[] {

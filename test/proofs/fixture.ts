@@ -3,7 +3,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { atOnce, circuits, newBlinding } from "../../src/proofs/index.ts";
-import { createProver } from "../../worker-sim/prover/prover.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 
 export interface SnarkjsProof {
   readonly pi_a: readonly string[];

@@ -3,8 +3,8 @@
  * faults are in simulation.test.ts.
  */
 import { describe, expect, test } from "vitest";
-import { Random } from "../simulation/random.ts";
-import { ScriptedSimulation } from "../simulation/scripted.ts";
+import { Random } from "./simulation/random.ts";
+import { ScriptedSimulation } from "./simulation/scripted.ts";
 import { Group } from "./harness/group.ts";
 import {
   append,

@@ -2,8 +2,8 @@
  * Quiescence: when a group stops its timers, that it sends nothing meanwhile, and that every event ends it.
  */
 import { describe, expect, test } from "vitest";
-import { NO_FAULTS } from "../simulation/scenario.ts";
-import { ScriptedSimulation } from "../simulation/scripted.ts";
+import { NO_FAULTS } from "./simulation/scenario.ts";
+import { ScriptedSimulation } from "./simulation/scripted.ts";
 import { Group } from "./harness/group.ts";
 import {
   append,

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import type { AppendRequest, Message } from "../../src/raft/index.ts";
-import { ScriptedSimulation } from "../simulation/scripted.ts";
+import { ScriptedSimulation } from "./simulation/scripted.ts";
 import {
   append,
   at,

@@ -3,7 +3,7 @@
  * and what happens if it fails.
  */
 import { describe, expect, test } from "vitest";
-import { Random } from "../simulation/random.ts";
+import { Random } from "./simulation/random.ts";
 import { Group } from "./harness/group.ts";
 import { append, at, heartbeat, matched, only, timeoutNow, voteAnswer } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";

@@ -9,7 +9,7 @@ import { build } from "esbuild";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
 import { circuits } from "../../src/proofs/index.ts";
-import { createProver } from "../../worker-sim/prover/prover.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { eventually } from "../cluster/harness.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { EVENTS, type Held, keep, OPERATIONS, VARIABLES } from "../upgrade/recorded.ts";

@@ -12,7 +12,7 @@ import type { Answer, Declined, Fault, Pull } from "../../src/protocol/rpc.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 import type { Disk } from "./platform.ts";
 import { Platform } from "./platform.ts";
 import type { VirtualTime } from "./time.ts";

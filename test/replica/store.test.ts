@@ -7,7 +7,7 @@ import { VERSIONS } from "../../src/protocol/versions.ts";
 import type { HardState } from "../../src/raft/index.ts";
 import { Store } from "../../src/replica/storage/store.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 import { Group, NAMES, rowsOf } from "./harness.ts";
 import { Disk, storageOn } from "./platform.ts";
 

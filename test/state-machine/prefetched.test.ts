@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { TaskRecord } from "../../src/state-machine/index.ts";
 import { type Best, earlier, Prefetched } from "../../src/state-machine/scheduling/prefetched.ts";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 
 const taskOf = (sequence: number, fields: Partial<TaskRecord> = {}) =>
   ({

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { readTokens, requireDeployable } from "../../cli/tokens/secrets-file.ts";
 import { createClient } from "../../src/client/index.ts";
-import { tokenFile } from "../../worker-sim/pool/token-file.ts";
+import { tokenFile } from "../../worker-sim/pool/connection/token-file.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { entryOf } from "../support/tokens.ts";

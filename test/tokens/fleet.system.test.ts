@@ -6,8 +6,8 @@ import { expect, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
-import { PROVE_SLOWLY, startFleet } from "../fleet/fleet.ts";
-import { startLink } from "../fleet/link.ts";
+import { PROVE_SLOWLY, startFleet } from "../real-fleet/fleet.ts";
+import { startLink } from "../real-fleet/link.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
 import { entryOf } from "../support/tokens.ts";
 

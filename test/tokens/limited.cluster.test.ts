@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { bytesOf, hashOfStored } from "../files/support.ts";
@@ -305,7 +305,7 @@ async function startPool(token: string, variables: Readonly<Record<string, strin
   const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
   const env = { CONCURRENCY: "1", ARTIFACTS_DIR: folder, SPOOL_DIR: join(folder, "spool"), ...variables };
   const [log, configuration, client] = [vi.fn(), readPoolConfiguration(env), as(token)];
-  const pool = await createPoolGroup({ configuration, client, metrics: new PoolMetrics(), log, env });
+  const pool = await createPool({ configuration, client, metrics: new PoolMetrics(), log, env });
   const running = pool.run();
   onTestFinished(async () => {
     pool.drain();

@@ -7,7 +7,7 @@
  */
 import { afterEach, expect, test } from "vitest";
 import { NAMES } from "../replica/harness.ts";
-import { Random } from "../simulation/random.ts";
+import { Random } from "../raft/simulation/random.ts";
 import { EVENT, hashOf, Site } from "./site.ts";
 
 const BOUND_MS = 40_000;

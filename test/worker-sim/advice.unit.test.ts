@@ -1,10 +1,10 @@
 /** How a pool follows the advice in grants and heartbeat answers. The races that need it are too rare for a fleet's seed to keep. */
 import { expect, onTestFinished, test } from "vitest";
 import type { HeartbeatAnswer, LeaseOffer } from "../../src/api/workers.ts";
-import { CircuitPauses } from "../../worker-sim/pool/circuit-pauses.ts";
-import { createJobRunner, type JobRunnerOptions } from "../../worker-sim/pool/job-runner.ts";
-import { Jobs } from "../../worker-sim/pool/jobs.ts";
-import { Machine, NO_DEMAND } from "../../worker-sim/pool/machine.ts";
+import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
+import { createJobRunner, type JobRunnerOptions } from "../../worker-sim/pool/jobs/job-runner.ts";
+import { Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
+import { Machine, NO_DEMAND } from "../../worker-sim/machine/admission-control.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 
 const leaseOf = (id: string, advice: object = {}) =>

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { CircuitPauses } from "../../worker-sim/pool/circuit-pauses.ts";
+import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
 
 test("the pause of a circuit doubles from a minute to an hour, and reports during it do not extend it", () => {
   vi.useFakeTimers({ toFake: ["performance"] });

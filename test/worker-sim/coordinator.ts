@@ -1,8 +1,8 @@
 /** The coordinator's side of the contract for provers, in memory: a queue, and what workers have said. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { RegisteredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
-import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import type { RegisteredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 
 type Body = Readonly<Record<string, unknown>>;
 

@@ -1,15 +1,15 @@
-/** The pool's decisions, one at a time. test/fleet has them in real pools. */
+/** The pool's decisions, one at a time. test/real-fleet has them in real pools. */
 import { expect, test } from "vitest";
+import { blame } from "../../worker-sim/failures/blame.ts";
+import { changeCosts } from "../../worker-sim/commands/decisions.ts";
 import {
   afterDirective,
   afterRefusal,
-  blame,
-  changeCosts,
   leasesToPull,
   prefetchDepth,
   startsUnasked,
 } from "../../worker-sim/pool/decisions.ts";
-import { ProverError } from "../../worker-sim/prover/prover-error.ts";
+import { ProverError } from "../../worker-sim/failures/prover-error.ts";
 
 test.each([
   "called `Result::unwrap()` on an `Err` value: AllocError",

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { afterEach, expect, test, vi } from "vitest";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { allowedMemory, Machine, presentMemory } from "../../worker-sim/pool/machine.ts";
+import { allowedMemory, Machine, presentMemory } from "../../worker-sim/machine/admission-control.ts";
 import { affordableCores, fixedBytes } from "../../worker-sim/prover/memory-estimate.ts";
 
 afterEach(() => {

@@ -1,7 +1,7 @@
 /** How long the pool holds on to a result that the coordinator has not taken yet. */
 import { expect, test } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
-import { untilDefinite } from "../../worker-sim/pool/delivery.ts";
+import { untilDefinite } from "../../worker-sim/pool/delivery/delivery.ts";
 
 const { signal } = new AbortController();
 

@@ -1,7 +1,7 @@
 /** What remains of an input that a prover has printed. */
 import { expect, test } from "vitest";
-import { createTail } from "../../worker-sim/commands/output.ts";
-import { failureMessage } from "../../worker-sim/pool/failure-message.ts";
+import { createTail } from "../../worker-sim/subprocess/output.ts";
+import { failureMessage } from "../../worker-sim/pool/jobs/failure-message.ts";
 
 const LONG = Array.from({ length: 2_000 }, (_, nth) => nth.toString(16)).join("");
 

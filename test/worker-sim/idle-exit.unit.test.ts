@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { drainWhenIdle } from "../../worker-sim/pool/idle-exit.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import type { Spool } from "../../worker-sim/pool/spool.ts";
+import type { Spool } from "../../worker-sim/pool/delivery/spool.ts";
 
 type Spooled = Pick<Spool, "kept" | "redeliveries">;
 const result = {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { ExactNumber, writeExactJson } from "../../src/proofs/exact-numbers.ts";
-import { withInputFile } from "../../worker-sim/prover/input-file.ts";
+import { withInputFile } from "../../worker-sim/prover/files/input-file.ts";
 
 const LARGE = "340282366920938463463374607431768211457";
 

@@ -2,7 +2,7 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
-import { type Job, Jobs } from "../../worker-sim/pool/jobs.ts";
+import { type Job, Jobs } from "../../worker-sim/pool/jobs/jobs.ts";
 
 function lease(lease_id: string): LeaseOffer {
   const input = { leaves: ["00"], leaf_index: 0 };

@@ -2,7 +2,7 @@
 import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../worker-sim/pool/pool.ts";
 
 export interface OwnPool {
   /** Each line has the message, and then its fields as JSON. */
@@ -18,7 +18,7 @@ export async function startPool(
   const env = { PATH: process.env.PATH, TROIKA_URL: url, CONCURRENCY: "1", DRAIN_MS: "0", ...variables };
   const log: string[] = [];
   const { TROIKA_TOKEN: token } = variables;
-  const pool = await createPoolGroup({
+  const pool = await createPool({
     configuration: { ...readPoolConfiguration(env), artifacts_gb: artifacts_bytes / 1e9 },
     client: createClient({ url, ...(token && { token }) }),
     metrics: new PoolMetrics(),

@@ -1,7 +1,7 @@
 // The estimate that heartbeats carry: nothing before there is something to go by, and never finished before it is.
 
 import { expect, test } from "vitest";
-import { Progress } from "../../worker-sim/pool/progress.ts";
+import { Progress } from "../../worker-sim/pool/jobs/progress.ts";
 
 test("there is no estimate before the first proof of a circuit", () => {
   const progress = new Progress();

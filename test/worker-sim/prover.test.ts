@@ -5,9 +5,9 @@ import { constants, getPriority } from "node:os";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { atOnce, circuits, circuitsOf, newBlinding } from "../../src/proofs/index.ts";
-import { createProver } from "../../worker-sim/prover/prover.ts";
-import { ProverError } from "../../worker-sim/prover/prover-error.ts";
-import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
+import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 import { startSnarkjs } from "./snarkjs.ts";
 
 const circuit = circuits.get("merkle");

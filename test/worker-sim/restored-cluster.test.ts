@@ -2,7 +2,7 @@
 import { expect, type TestContext, test } from "vitest";
 import { deferred } from "../../src/client/deferred.ts";
 import { createClient } from "../../src/client/index.ts";
-import { createPool } from "../../worker-sim/pool/pool.ts";
+import { createPoolWorker } from "../../worker-sim/pool/worker/worker.ts";
 import { eventually, ownCluster } from "../cluster/harness.ts";
 import { submitTask, taskOf } from "../cluster/provers.ts";
 import { prover } from "../cluster/shared-prover.ts";
@@ -19,7 +19,7 @@ async function afterBackup(context: TestContext, boot_id: string, has_task: bool
   await after.cluster.import(before.cluster.export());
   const finish = deferred<void>();
   const seen = { proofs: 0, heartbeats: new Set<string>() };
-  const pool = createPool({
+  const pool = createPoolWorker({
     client: createClient({
       urls: [first.url, restored.url],
       async fetch(url, init) {

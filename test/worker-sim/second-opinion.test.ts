@@ -1,7 +1,7 @@
 /** When a pool may end a task because of its witness. The cluster is real, and the workers only report failures. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { confirmsWrongWitness, UNCONFIRMED } from "../../worker-sim/pool/second-opinion.ts";
+import { confirmsWrongWitness, UNCONFIRMED } from "../../worker-sim/prover/second-opinion.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 import { vk_hash } from "./registered.ts";

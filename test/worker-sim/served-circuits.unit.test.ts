@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
-import { ServedCircuits, type Subpool } from "../../worker-sim/pool/served-circuits.ts";
-import type { RegisteredCircuit } from "../../worker-sim/prover/registered-circuit.ts";
+import { ServedCircuits, type Subpool } from "../../worker-sim/pool/circuits/served-circuits.ts";
+import type { RegisteredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
 import { startFileServer } from "./artifacts/file-server.ts";
 
 const KEY_BYTES = 10_000;

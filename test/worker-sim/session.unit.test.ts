@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { createSession } from "../../worker-sim/pool/session.ts";
+import { createSession } from "../../worker-sim/pool/worker/session.ts";
 
 /** Seconds at which heartbeats are sent. Only the first is answered, so the lease expires at 60. */
 async function heartbeats(

@@ -1,4 +1,4 @@
-/** What the spool keeps and drops. test/fleet has it in pools that are killed. */
+/** What the spool keeps and drops. test/real-fleet has it in pools that are killed. */
 import { execFileSync } from "node:child_process";
 import {
   cpSync,
@@ -17,9 +17,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { type ClientOptions, createClient } from "../../src/client/index.ts";
-import { deliverSpool } from "../../worker-sim/pool/delivery.ts";
-import { openSpool } from "../../worker-sim/pool/spool.ts";
-import { tarOf } from "../../worker-sim/prover/tar.ts";
+import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
+import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
+import { tarOf } from "../../worker-sim/results/tar.ts";
 import { failing, scriptedServer } from "../client/scripted-server.ts";
 import { until } from "./commands/processes.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { spread } from "../../worker-sim/pool/spread.ts";
+import { spread } from "../../worker-sim/pool/connection/spread.ts";
 
 test("pools begin with each address about equally often, and keep all the others for a failure", () => {
   const orders = Array.from({ length: 300 }, (_, nth) => spread(["a", "b", "c"], `gpu-${nth}`).join(""));

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
-import { fetchTaskFiles } from "../../worker-sim/prover/task-files.ts";
-import type { ProofJob } from "../../worker-sim/prover/witness.ts";
+import { fetchTaskFiles } from "../../worker-sim/prover/downloads/task-files.ts";
+import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 
 test("a parent's result that the store has lost names the parent, and says how to prove it anew", async () => {
   const directory = await mkdtemp(join(tmpdir(), "task-files-"));

@@ -9,10 +9,10 @@ import { build } from "esbuild";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
-import { openCoreSets } from "../../worker-sim/prover/core-sets.ts";
-import { createProver } from "../../worker-sim/prover/prover.ts";
+import { openCoreSets } from "../../worker-sim/machine/core-sets.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 import { proveNatively } from "../../worker-sim/prover/rapidsnark.ts";
-import { startThreads } from "../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, recorded, SCHEMES } from "../circuits/index.ts";
 import { until } from "./commands/processes.ts";
 
@@ -122,7 +122,7 @@ test.runIf(process.platform === "linux")(
 test("no module of a thread has a top-level await, during which its end can crash the whole pool", async () => {
   const folder = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
   const { errors } = await build({
-    entryPoints: [join(folder, "thread.ts"), join(folder, "built-in/helper.ts")],
+    entryPoints: [join(folder, "thread/main.ts"), join(folder, "built-in/helper.ts")],
     bundle: true,
     platform: "node",
     format: "esm",
@@ -143,7 +143,7 @@ test("V8 frees no code of WebAssembly while threads prove, which can crash the w
     console.log((await threads.run(JSON.parse(process.argv[2]))).type);
     await threads.close();
   })()`;
-  const module = new URL("../../worker-sim/prover/threads.ts", import.meta.url).href;
+  const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
   const { job } = builtIn("preimage", { preimage: ["1", "2"] });
   const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
   // A collection that began while the modules were loading, before any thread existed, may still report its end.
@@ -166,7 +166,7 @@ test.runIf(process.platform === "linux")(
     }
     await threads.close();
   })()`;
-    const module = new URL("../../worker-sim/prover/threads.ts", import.meta.url).href;
+    const module = new URL("../../worker-sim/prover/dispatch/threads.ts", import.meta.url).href;
     const { job } = builtIn("preimage", { preimage: ["1", "2"] });
     const output = `${execFileSync(process.execPath, ["-e", script, module, JSON.stringify(job)])}`;
     const code_kb = output.trim().split("\n").map(Number);

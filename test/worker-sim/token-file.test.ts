@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { tokenFile } from "../../worker-sim/pool/token-file.ts";
+import { tokenFile } from "../../worker-sim/pool/connection/token-file.ts";
 
 test("the file must have a token at the start; later the last good one stays", ({ onTestFinished }) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-token-"));

@@ -18,7 +18,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { hasExited, THIS_PROCESS } from "../../process/proc.ts";
 import { removeAfterExit } from "../../process/remove-after-exit.ts";
-import { type Fetching, unlessCrawling } from "./crawl.ts";
+import { type Fetching, withMinimumSpeed } from "./minimum-speed.ts";
 import { type Artifact, type FetchOptions, fetchFile, hashOf } from "./fetch-file.ts";
 import type { DownloadRules } from "./hosts.ts";
 import { hardLink } from "./links.ts";
@@ -39,7 +39,7 @@ import {
   roomIn,
   statOf,
   TOUCH_MS,
-} from "./room.ts";
+} from "./eviction.ts";
 import type { Store } from "./stored.ts";
 import { type Workspace, Workspaces } from "./workspaces.ts";
 
@@ -370,7 +370,7 @@ export async function openArtifactCache(options: ArtifactCacheOptions): Promise<
         onStall: stalled,
       };
       try {
-        await unlessCrawling(artifact, path, how, (watched) => fetchInput(artifact, path, watched));
+        await withMinimumSpeed(artifact, path, how, (watched) => fetchInput(artifact, path, watched));
       } catch (error) {
         if (error instanceof ArtifactProblem) error.message = named(error.message);
         throw error;

@@ -9,7 +9,7 @@ import { backoff } from "../../src/client/backoff.ts";
 import { byteCount } from "../../src/proofs/byte-count.ts";
 import { cut, type DownloadOptions, download } from "./download.ts";
 import { ArtifactProblem } from "./problem.ts";
-import { isFull } from "./room.ts";
+import { isFull } from "./eviction.ts";
 import { downloadStored, type Store } from "./stored.ts";
 
 export interface Artifact {

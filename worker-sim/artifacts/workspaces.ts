@@ -4,7 +4,7 @@
  */
 import { sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bytesIn, freeBytes, makeRoom } from "./room.ts";
+import { bytesIn, freeBytes, makeRoom } from "./eviction.ts";
 
 const RECENT_PROOFS = 10;
 /** A proof can remove files before it ends, so its directory is measured while it runs, at growing intervals. */

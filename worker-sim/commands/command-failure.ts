@@ -1,9 +1,9 @@
 /** What the end of a command means for its attempt, and what the pool keeps of the run. */
 
-import { type Measured, ProverError } from "../prover/prover-error.ts";
+import { type Measured, ProverError } from "../failures/prover-error.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
 import type { Command } from "./provers-file.ts";
-import type { CommandEnded } from "./run-command.ts";
+import type { CommandEnded } from "../subprocess/run-command.ts";
 import { notStarted } from "./startable.ts";
 
 const INPUT_HAS_NO_PROOF = 65;

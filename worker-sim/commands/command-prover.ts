@@ -13,14 +13,15 @@ import { writeExactJson } from "../../src/proofs/exact-numbers.ts";
 import { factsOf, hasResultFile, isVerified } from "../../src/proofs/systems/catalog.ts";
 import type { ArtifactCache } from "../artifacts/cache.ts";
 import { isFullAfter } from "../artifacts/workspaces.ts";
-import { changeCosts, needsRestart, type Timings } from "../pool/decisions.ts";
-import type { PoolLog } from "../pool/log.ts";
-import type { WorkerProblem } from "../pool/problems.ts";
-import { externalResult } from "../prover/external-result.ts";
-import { withInputFile } from "../prover/input-file.ts";
-import type { OpenProver, Proved, ProveOptions, ThreadProver } from "../prover/prover.ts";
-import type { Measured } from "../prover/prover-error.ts";
-import { ProverError } from "../prover/prover-error.ts";
+import { changeCosts, needsRestart, type Timings } from "./decisions.ts";
+import type { PoolLog } from "../log.ts";
+import type { WorkerProblem } from "../machine/problems.ts";
+import { externalResult } from "../results/external-result.ts";
+import { withInputFile } from "../prover/files/input-file.ts";
+import type { Proved, ProveOptions } from "../contract/prover.ts";
+import type { OpenProver, ThreadProver } from "../prover/thread-prover.ts";
+import type { Measured } from "../failures/prover-error.ts";
+import { ProverError } from "../failures/prover-error.ts";
 import {
   fetchInput,
   filesOf,
@@ -28,11 +29,11 @@ import {
   inputOf,
   type RegisteredCircuit,
   threadJobOf,
-} from "../prover/registered-circuit.ts";
-import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/task-files.ts";
-import type { Turn } from "../prover/turn.ts";
-import { changeSince } from "../prover/whole-result.ts";
-import type { ProofJob } from "../prover/witness.ts";
+} from "../prover/downloads/registered-circuit.ts";
+import { fetchTaskFiles, INPUTS_FOLDER, OUTPUT_FILE } from "../prover/downloads/task-files.ts";
+import type { Turn } from "../contract/turn.ts";
+import { changeSince } from "../results/result-completeness.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import { type Calculated, type CalculatorTrust, FULL_TRUST } from "./calculator-trust.ts";
 import { failureOf, measurementsOf, type StepEnded, timeLimitText } from "./command-failure.ts";
 import { entryFor } from "./entry-names.ts";
@@ -46,10 +47,10 @@ import {
   taskFileValues,
 } from "./placeholders.ts";
 import { type Command, type CommandGroup, foreignGpus } from "./provers-file.ts";
-import { type ResidentJob, startResident } from "./resident-program.ts";
-import { isPrintedResult, readResult } from "./result.ts";
-import { type CommandEnded, type Launch, runCommand, type Spectator } from "./run-command.ts";
-import { createSlots, endResident, type Slot } from "./slots.ts";
+import { type LongRunningJob, startLongRunning } from "./long-running-program.ts";
+import { isPrintedResult, readResult } from "../subprocess/read-result.ts";
+import { type CommandEnded, type Launch, runCommand, type Spectator } from "../subprocess/run-command.ts";
+import { createSlots, stopLongRunning, type Slot } from "./slots.ts";
 import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
 import { otherProgramError, statementFields } from "./statement-fields.ts";
 import { WITNESS_FILE } from "./witness-command.ts";
@@ -169,7 +170,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
     { circuit, sealed }: ProofJob,
     system: string,
     launch: Omit<Launch, "directory">,
-    asked: Omit<ResidentJob, "must_answer" | "answers_as_documented">,
+    asked: Omit<LongRunningJob, "must_answer" | "answers_as_documented">,
   ) {
     if (slot.resident === undefined) {
       const directory = await mkdtemp(join(cache.scratch, "program-"));
@@ -178,7 +179,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
         isResult: (object: unknown) => isPrintedResult(system, object),
         onIgnored: () => warnOnce(circuit, "ignored"),
       };
-      const program = startResident({ ...launch, directory }, done, strict ? answers : undefined);
+      const program = startLongRunning({ ...launch, directory }, done, strict ? answers : undefined);
       slot.resident = { circuit, directory, program, failed_at: [], used: false };
     }
     const { resident } = slot;
@@ -319,7 +320,7 @@ export function createCommandProver(options: CommandProverOptions): CommandProve
       const asked = { ...limits, expected, line: filled(command.job, { ...values, task_id }) };
       let answered = await askResident(slot, job, circuit.system, launch, asked);
       if (answered.retired && answered.stopped === undefined) {
-        await endResident(slot);
+        await stopLongRunning(slot);
         for (const path of expected.paths) await rm(path, { recursive: true, force: true });
         load_allowance_ms = loadAllowanceOf(command);
         turn?.loads(load_allowance_ms);

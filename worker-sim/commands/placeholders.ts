@@ -1,8 +1,8 @@
 /** The names in braces that a command uses, and whether a circuit and a task have what they stand for. */
 import { factsOf, hasResultFile, isVerified } from "../../src/proofs/systems/catalog.ts";
-import { ProverError } from "../prover/prover-error.ts";
-import type { RegisteredCircuit } from "../prover/registered-circuit.ts";
-import type { ProofJob } from "../prover/witness.ts";
+import { ProverError } from "../failures/prover-error.ts";
+import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import type { Command } from "./provers-file.ts";
 
 const PLACEHOLDER = /\{((?:file:)?[a-z][a-z0-9_-]*)\}/g;

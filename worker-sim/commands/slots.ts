@@ -4,8 +4,8 @@
  * free, so it would take task after task. Its slot therefore rests while another one proves.
  */
 import { rm } from "node:fs/promises";
-import { lockGpu } from "./machine-locks.ts";
-import type { ResidentProgram } from "./resident-program.ts";
+import { lockGpu } from "../machine/locks.ts";
+import type { LongRunningProgram } from "./long-running-program.ts";
 
 const FAILURES_UNTIL_REST = 3;
 const REST_FIRST_MS = 60_000;
@@ -24,7 +24,7 @@ export interface Slot {
     readonly circuit: string;
     /** Its working directory, which is removed when it has ended. */
     readonly directory: string;
-    readonly program: ResidentProgram;
+    readonly program: LongRunningProgram;
     /** When its failures and refused proofs since its last accepted proof were. */
     failed_at: readonly number[];
     /** It seems broken, and gets no further job. */
@@ -73,7 +73,7 @@ export interface Slots {
 }
 
 /** The slot keeps its GPU. */
-export async function endResident(slot: Slot): Promise<void> {
+export async function stopLongRunning(slot: Slot): Promise<void> {
   if (slot.resident === undefined) return;
   await slot.resident.program.end();
   await rm(slot.resident.directory, { recursive: true, force: true });
@@ -96,7 +96,7 @@ export function createSlots(
   const releasing = new Set<Promise<void>>();
 
   async function vacate(slot: Slot): Promise<void> {
-    await endResident(slot);
+    await stopLongRunning(slot);
     slot.unlock?.();
     delete slot.unlock;
     delete slot.wanted;

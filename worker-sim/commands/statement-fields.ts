@@ -2,9 +2,9 @@
 
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { conditionOf, expectedPublicValues } from "../../src/proofs/systems/zkvm/public-values.ts";
-import { ProverError } from "../prover/prover-error.ts";
-import type { RegisteredCircuit } from "../prover/registered-circuit.ts";
-import type { ProofJob } from "../prover/witness.ts";
+import { ProverError } from "../failures/prover-error.ts";
+import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 
 /** A sealed task has `expect` as it was submitted, and a program gets only two of its forms. */
 export function statementFields({ system, program_vkey }: RegisteredCircuit, job: ProofJob): object {

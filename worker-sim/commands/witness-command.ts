@@ -3,15 +3,15 @@
 import { join } from "node:path";
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
 import { withQuotedIntegers } from "../../src/proofs/signal-input.ts";
-import { BadFile, misfit, readProvingKey, readWitness, type Witness } from "../prover/binary-files.ts";
-import { assertExpected } from "../prover/expected-signals.ts";
-import type { ThreadProver } from "../prover/prover.ts";
-import { invalidInput, ProverError } from "../prover/prover-error.ts";
+import { BadFile, misfit, readProvingKey, readWitness, type Witness } from "../prover/files/binary-files.ts";
+import { assertExpected } from "../prover/thread/expected-signals.ts";
+import type { ThreadProver } from "../prover/thread-prover.ts";
+import { invalidInput, ProverError } from "../failures/prover-error.ts";
 import type { ThreadJob } from "../prover/thread-job.ts";
 import { failureOf, type StepEnded, timeLimitText } from "./command-failure.ts";
 import { filled } from "./placeholders.ts";
 import type { WitnessCommand } from "./provers-file.ts";
-import { type CommandEnded, type CommandRun, runCommand } from "./run-command.ts";
+import { type CommandEnded, type CommandRun, runCommand } from "../subprocess/run-command.ts";
 
 export const WITNESS_FILE = "witness.wtns";
 const SIGNALS_FILE = "signals.json";

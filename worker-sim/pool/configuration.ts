@@ -7,8 +7,8 @@ import { SettingProblem } from "../../process/problem.ts";
 import { identifier } from "../../src/api/fields.ts";
 import { type ProversFile, readProversFile } from "../commands/provers-file.ts";
 import { affordableThreads } from "../prover/memory-estimate.ts";
-import { allowedMemory, type MachineLimits } from "./machine.ts";
-import { tokenFile } from "./token-file.ts";
+import { allowedMemory, type MachineLimits } from "../machine/admission-control.ts";
+import { tokenFile } from "./connection/token-file.ts";
 
 export interface PoolConfiguration extends MachineLimits {
   /** Addresses of routers or replicas. If one fails, the next one is used. */

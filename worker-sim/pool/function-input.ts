@@ -1,7 +1,7 @@
 /** Converts a task's input for a function of `troika/pool`. Large integers become `BigInt` if the caller has asked for that. */
 import { losesDigits, replaceExactNumbers, withExactNumbers } from "../../src/proofs/exact-numbers.ts";
-import type { ProofJob } from "../prover/witness.ts";
-import type { PoolLog } from "./log.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
+import type { PoolLog } from "../log.ts";
 
 /** Returns the input for the user's proving function. Logs a warning if one of its numbers had to be rounded to a JavaScript number. */
 export function functionInput(

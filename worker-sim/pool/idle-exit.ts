@@ -1,8 +1,8 @@
 /** Ends a pool that has had no work for a set time. An autoscaler cannot tell which machine is idle, but the machine can. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { PoolLog } from "./log.ts";
+import type { PoolLog } from "../log.ts";
 import type { PoolMetrics } from "./metrics.ts";
-import type { Spool } from "./spool.ts";
+import type { Spool } from "./delivery/spool.ts";
 
 const LOOK_EVERY_MS = 100;
 /** Idle time starts to count at the first answered pull, or after this long. A pool with a wrong address, for example, thus still exits. */

@@ -12,27 +12,27 @@ import { isRefusal } from "../../src/client/errors.ts";
 import { type Client, ClientError, type ClientOptions } from "../../src/client/index.ts";
 import { hasResultFile } from "../../src/proofs/systems/catalog.ts";
 import type { Abi } from "../../src/proofs/systems/noir/abi.ts";
-import { externalResult } from "../prover/external-result.ts";
-import type { Proved } from "../prover/prover.ts";
-import { ProverError } from "../prover/prover-error.ts";
-import { fetchTaskFiles, OUTPUT_FILE } from "../prover/task-files.ts";
-import { evidenceOf } from "../prover/whole-result.ts";
-import type { ProofJob } from "../prover/witness.ts";
+import { externalResult } from "../results/external-result.ts";
+import type { Proved } from "../contract/prover.ts";
+import { ProverError } from "../failures/prover-error.ts";
+import { fetchTaskFiles, OUTPUT_FILE } from "../prover/downloads/task-files.ts";
+import { evidenceOf } from "../results/result-completeness.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import { poolIdentities } from "../sealed/unsealing.ts";
 import { connect } from "./connection/connect.ts";
-import { deliverSpool } from "./delivery.ts";
+import { deliverSpool } from "./delivery/delivery.ts";
 import { functionInput } from "./function-input.ts";
 import { drainWhenIdle } from "./idle-exit.ts";
-import { createPoolLog, type PoolLog } from "./log.ts";
-import { Machine } from "./machine.ts";
+import { createPoolLog, type PoolLog } from "../log.ts";
+import { Machine } from "../machine/admission-control.ts";
 import { PoolMetrics } from "./metrics.ts";
-import { createPool } from "./pool.ts";
-import { pause } from "./session.ts";
+import { createPoolWorker } from "./worker/worker.ts";
+import { pause } from "./worker/session.ts";
 import { openStorage, type Storage, spoolDirectory } from "./storage.ts";
-import { tokenFile } from "./token-file.ts";
+import { tokenFile } from "./connection/token-file.ts";
 
-export type { PoolLog } from "./log.ts";
-export { PoolRefused } from "./session.ts";
+export type { PoolLog } from "../log.ts";
+export { PoolRefused } from "./worker/session.ts";
 
 export interface ProofRequest {
   readonly circuit: string;
@@ -184,7 +184,7 @@ async function work(
     if (circuit.source === "registered") abis.set(name, circuit.abi as Abi | undefined);
   }
   const metrics = new PoolMetrics();
-  const pool = createPool({
+  const pool = createPoolWorker({
     client,
     metrics,
     prover: {

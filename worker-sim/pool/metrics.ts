@@ -3,8 +3,8 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Histogram } from "../../src/telemetry/histogram.ts";
 import { family, histograms } from "../../src/telemetry/prometheus.ts";
-import { memoryOfCommands } from "../commands/memory.ts";
-import { presentMemory } from "./machine.ts";
+import { memoryOfCommands } from "../subprocess/memory-meter.ts";
+import { presentMemory } from "../machine/admission-control.ts";
 
 /** `taken`: the proof was accepted. `refused`: it was not accepted. `failed`: the prover failed. `returned`: the lease was given back. */
 export const outcomes = ["taken", "refused", "failed", "returned"] as const;

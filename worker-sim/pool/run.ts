@@ -5,10 +5,10 @@ import { listenForStop } from "../../process/stop-signal.ts";
 import { misspeltVariables } from "../../src/config/near-miss.ts";
 import { readPoolConfiguration } from "./configuration.ts";
 import { connect } from "./connection/connect.ts";
-import { createPoolLog } from "./log.ts";
+import { createPoolLog } from "../log.ts";
 import { metricsAdvice, PoolMetrics, serveMetrics } from "./metrics.ts";
-import { createPoolGroup } from "./pool-group.ts";
-import { PoolRefused } from "./session.ts";
+import { createPool } from "./pool.ts";
+import { PoolRefused } from "./worker/session.ts";
 import { spoolDirectory } from "./storage.ts";
 
 /**
@@ -40,7 +40,7 @@ export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
     { urls, ...(token === undefined ? {} : { token }) },
     { worker_id, learn_addresses, directory: spoolDirectory(configuration, env), log },
   );
-  const pool = await createPoolGroup({ configuration, client, metrics, log, env });
+  const pool = await createPool({ configuration, client, metrics, log, env });
   const onHangup = outlivesTerminal() ? () => log("SIGHUP ignored") : undefined;
   const stopNow = (): never => {
     log("stopped by a second signal");

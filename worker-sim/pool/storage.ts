@@ -7,8 +7,8 @@ import { type ArtifactCache, openArtifactCache } from "../artifacts/cache.ts";
 import { type AllowedHosts, allowsLoopback } from "../artifacts/hosts.ts";
 import { readProxy } from "../artifacts/proxy.ts";
 import type { Store } from "../artifacts/stored.ts";
-import type { PoolLog } from "./log.ts";
-import { openSpool, type Spool } from "./spool.ts";
+import type { PoolLog } from "../log.ts";
+import { openSpool, type Spool } from "./delivery/spool.ts";
 
 const ARTIFACTS_GB_DEFAULT = 20;
 

@@ -3,10 +3,10 @@
 import type { ListedInput } from "../../src/proofs/input-list.ts";
 import type { HelpLink } from "./built-in/helpers.ts";
 import type { LoadedKey, ProofSizes } from "./built-in/protocols.ts";
-import type { CircuitFiles } from "./built-in-files.ts";
-import type { ProverErrorCode } from "./prover-error.ts";
-import type { ProofJob } from "./witness.ts";
-import type { WitnessPlan } from "./witness-plan.ts";
+import type { CircuitFiles } from "./files/built-in-files.ts";
+import type { ProverErrorCode } from "../failures/prover-error.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
+import type { WitnessPlan } from "./calculator/witness-plan.ts";
 
 /** Paths of the files of one task. */
 export interface TaskFiles {

@@ -10,7 +10,7 @@ import { recipient, type Sealed } from "../../src/api/sealed.ts";
 import { decryptText, type Identities, isRecipient } from "../../src/client/age.ts";
 import { losesDigits, withExactNumbers, writeExactJson } from "../../src/proofs/exact-numbers.ts";
 import { fileExtension, inputObject, shallowJson } from "../../src/proofs/systems/fields.ts";
-import type { ProofJob } from "../prover/witness.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
 import { sealedError } from "./failures.ts";
 
 /** The schema is strict, because a field that this version does not know may be one more condition. */

@@ -1,5 +1,5 @@
 /** What the cluster is told when a sealed task fails. The text depends on nothing but the code, because any other may quote a secret. */
-import { ProverError, type ProverErrorCode } from "../prover/prover-error.ts";
+import { ProverError, type ProverErrorCode } from "../failures/prover-error.ts";
 
 const REASONS = {
   "identity-missing": "This pool doesn't have the key that the task was sealed to.",

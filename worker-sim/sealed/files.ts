@@ -6,8 +6,8 @@ import { type Bytes, decryptStream, encryptStream, streamOf } from "../../src/cl
 import { backoff } from "../../src/client/backoff.ts";
 import { sourceOf, writeAt } from "../../src/client/node-files.ts";
 import { writeStream } from "../../src/client/sealed-files.ts";
-import { isFull } from "../artifacts/room.ts";
-import { tarOf } from "../prover/tar.ts";
+import { isFull } from "../artifacts/eviction.ts";
+import { tarOf } from "../results/tar.ts";
 import { sealedError } from "./failures.ts";
 
 const FULL_DISK_PAUSES = { first_ms: 1_000, max_ms: 30_000 };

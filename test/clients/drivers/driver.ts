@@ -4,7 +4,7 @@ import { extname } from "node:path";
 import { createInterface } from "node:readline";
 import { ClientError, createClient, ExactNumber, type StoredFile } from "../../../src/client/index.ts";
 import { stall } from "../../../src/client/stalls.ts";
-import { tokenFile } from "../../../worker-sim/pool/token-file.ts";
+import { tokenFile } from "../../../worker-sim/pool/connection/token-file.ts";
 import type { Answer, Operation, Request } from "../driver.ts";
 
 const { TROIKA_URL = "", TROIKA_TOKEN = "", TROIKA_TOKEN_FILE } = process.env;

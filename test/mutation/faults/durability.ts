@@ -125,7 +125,10 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "Math.floor(this.options.random() * (max - min))",
     after: "Math.floor(Math.random() * (max - min))",
-    killer: test("test/simulation/simulation.test.ts", "trap 47: the same seed gives the same transcript"),
+    killer: test(
+      "test/raft/simulation/simulation.test.ts",
+      "trap 47: the same seed gives the same transcript",
+    ),
   },
   {
     id: "leads-after-restart",

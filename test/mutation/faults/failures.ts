@@ -1,7 +1,7 @@
 /** Faults in the failure rules. The fleet simulator alone finds those whose killer is an incident. */
 import { type Mutation, test } from "../mutation.ts";
 
-const incident = (name: string) => test("test/fleet-simulation/incidents.test.ts", name);
+const incident = (name: string) => test("test/simulated-fleet/incidents.test.ts", name);
 
 export const failures: readonly Mutation[] = [
   {
@@ -62,7 +62,7 @@ export const failures: readonly Mutation[] = [
     before: "(one.lacks_memory || overdue_at !== undefined)",
     after: "overdue_at !== undefined",
     killer: test(
-      "test/fleet-simulation/simulation.test.ts",
+      "test/simulated-fleet/simulation.test.ts",
       "a machine that has lacked memory leaves the task to a busy one that has not",
     ),
   },

@@ -1,10 +1,10 @@
 /** Faults in the order of prefetched tasks, and in the pool's handling of jobs. */
 import { type Mutation, test } from "../mutation.ts";
 
-const SEEDS = "test/fleet-simulation/simulation.test.ts";
+const SEEDS = "test/simulated-fleet/simulation.test.ts";
 const killer = test(SEEDS, "the fleet of seed %s keeps the invariants");
 const ADVICE = "test/worker-sim/advice.unit.test.ts";
-const INCIDENTS = "test/fleet-simulation/incidents.test.ts";
+const INCIDENTS = "test/simulated-fleet/incidents.test.ts";
 
 export const fleet: readonly Mutation[] = [
   {
@@ -26,7 +26,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "slot-not-taken",
     fault: "a pool proves its prefetched tasks at once, beside those in its slots",
-    file: "worker-sim/pool/job-turns.ts",
+    file: "worker-sim/pool/jobs/job-admission.ts",
     before: "in_slot.add(job);",
     after: "",
     killer,
@@ -34,7 +34,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "consent-not-awaited",
     fault: "a prefetched task starts although the cluster has taken it back",
-    file: "worker-sim/pool/job-turns.ts",
+    file: "worker-sim/pool/jobs/job-admission.ts",
     before: 'await until(job, () => job.reported?.phase === "proving");',
     after: "",
     killer,
@@ -42,7 +42,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "proof-not-continued",
     fault: "a pool that gets its own task again after an outage proves it a second time",
-    file: "worker-sim/pool/job-runner.ts",
+    file: "worker-sim/pool/jobs/job-runner.ts",
     before: "if (jobs.continueUnder(lease)) continue;",
     after: "",
     killer: test(INCIDENTS, "a restored cluster gives a pool the task that it is still proving"),
@@ -50,7 +50,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "urgent-job-queued-last",
     fault: "an urgent task waits behind the tasks that its pool has prefetched",
-    file: "worker-sim/pool/jobs.ts",
+    file: "worker-sim/pool/jobs/jobs.ts",
     before: "if (other === undefined) return;",
     after: "return;",
     killer: test(INCIDENTS, "an urgent task reaches a pool that has prefetched another"),
@@ -58,7 +58,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "result-dropped-during-restore",
     fault: "a proof that ends while the cluster is being restored is thrown away",
-    file: "worker-sim/pool/delivery.ts",
+    file: "worker-sim/pool/delivery/delivery.ts",
     before: "afterRefusal(error.code, error.founding_id === founding_id)",
     after: "afterRefusal(error.code, true)",
     killer,
@@ -66,7 +66,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "spooled-result-not-delivered",
     fault: "a pool that restarts leaves the results of its last run on the disk",
-    file: "worker-sim/pool/delivery.ts",
+    file: "worker-sim/pool/delivery/delivery.ts",
     before: "!signal.aborted && (await deliverLeft(sender, spool, result))",
     after: "false",
     killer,
@@ -74,7 +74,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "halted-grant-started",
     fault: "a grant that is repeated during a pause starts its proof",
-    file: "worker-sim/pool/job-runner.ts",
+    file: "worker-sim/pool/jobs/job-runner.ts",
     before: "else if (lease.halted) halt(job);",
     after: "",
     killer: test(ADVICE, "a task whose grant is repeated during a pause does not start"),
@@ -82,7 +82,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "halted-lease-started",
     fault: "a lease that is resumed during a pause starts its proof",
-    file: "worker-sim/pool/job-runner.ts",
+    file: "worker-sim/pool/jobs/job-runner.ts",
     before: "if (halted && isBeforeProof(job)) halt(job);",
     after: "",
     killer: test(SEEDS, "a task whose lease is resumed during a pause does not start"),
@@ -90,7 +90,7 @@ export const fleet: readonly Mutation[] = [
   {
     id: "order-not-corrected",
     fault: "a pool keeps the wrong order in which its leases have arrived",
-    file: "worker-sim/pool/job-runner.ts",
+    file: "worker-sim/pool/jobs/job-runner.ts",
     before: "jobs.putAhead(job, ahead_of);",
     after: "",
     killer: test(ADVICE, "an urgent task goes first although the lease that it should overtake is gone"),

@@ -51,7 +51,7 @@ export const learnedAddresses: readonly Mutation[] = [
   {
     id: "learned-file-of-others",
     fault: "another user can choose where a pool sends its token",
-    file: "worker-sim/pool/connection/memory.ts",
+    file: "worker-sim/pool/connection/address-file.ts",
     before: " || (stats.mode & 0o002) !== 0",
     after: "",
     killer: killer("a file that %s is ignored, and replaced"),

@@ -1,9 +1,9 @@
 /** Faults in the reservation of memory, in witness calculators, and in witness-only circuits. */
 import { type Mutation, test } from "../mutation.ts";
 
-const MACHINE = "worker-sim/pool/machine.ts";
-const MACHINE_TEST = "test/worker-sim/machine.test.ts";
-const CALCULATOR = "worker-sim/prover/calculator-code.ts";
+const MACHINE = "worker-sim/machine/admission-control.ts";
+const MACHINE_TEST = "test/worker-sim/admission-control.test.ts";
+const CALCULATOR = "worker-sim/prover/calculator/calculator-code.ts";
 const FILES_TEST = "test/circuits/files.test.ts";
 const IN_TURN = test(MACHINE_TEST, "fallbacks give up their memory, and run in turn before any new proof");
 
@@ -35,7 +35,7 @@ export const memory: readonly Mutation[] = [
   {
     id: "fallback-keeps-its-reservation",
     fault: "snarkjs repeats the proof of a task with files without reserving its memory",
-    file: "worker-sim/prover/prover.ts",
+    file: "worker-sim/prover/thread-prover.ts",
     before: "files: fetched, beforeSnarkjs",
     after: "files: fetched",
     killer: test(
@@ -46,11 +46,11 @@ export const memory: readonly Mutation[] = [
   {
     id: "key-loaded-by-each-proof",
     fault: "proofs that start together each load a copy of their key",
-    file: "worker-sim/prover/built-in/kept-keys.ts",
+    file: "worker-sim/prover/built-in/key-cache.ts",
     before: "this.#loading.add(path);",
     after: "",
     killer: test(
-      "test/worker-sim/groth16/kept-keys.unit.test.ts",
+      "test/worker-sim/groth16/key-cache.unit.test.ts",
       "proofs that start together share one load, which another takes over if the first is cancelled",
     ),
   },

@@ -7,7 +7,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "proof-thrown-away",
     fault: "after an outage of more than 30 s, finished proofs are thrown away and made again",
-    file: "worker-sim/pool/delivery.ts",
+    file: "worker-sim/pool/delivery/delivery.ts",
     before:
       'if (!(error instanceof ClientError) || afterRefusal(error.code, true) !== "repeat") throw error;',
     after: "if (error instanceof Error) throw error;",
@@ -24,7 +24,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "spool-to-other-cluster",
     fault: "a pool sends a spooled proof to another cluster, and drops it after the refusal",
-    file: "worker-sim/pool/delivery.ts",
+    file: "worker-sim/pool/delivery/delivery.ts",
     before: "if (result.foreign && !isKnown(await askForLease(sender, result))) return false;",
     after: "",
     killer: test(
@@ -35,15 +35,15 @@ export const pool: readonly Mutation[] = [
   {
     id: "cgroup-ignored",
     fault: "a pool in a container starts as many proofs as fit the memory of the host",
-    file: "worker-sim/pool/machine.ts",
+    file: "worker-sim/machine/admission-control.ts",
     before: "process.constrainedMemory() || Infinity",
     after: "Infinity",
-    killer: test("test/worker-sim/machine.test.ts", "the limit of a cgroup counts"),
+    killer: test("test/worker-sim/admission-control.test.ts", "the limit of a cgroup counts"),
   },
   {
     id: "part-of-secret-shown",
     fault: "the end of a long input appears in the log and in the task's error",
-    file: "worker-sim/pool/failure-message.ts",
+    file: "worker-sim/pool/jobs/failure-message.ts",
     before: "Math.min(value.length, PIECE_LENGTH)",
     after: "value.length",
     killer: test("test/worker-sim/failure-message.test.ts", "a secret that is %s is taken out"),
@@ -51,7 +51,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "slots-exceeded",
     fault: "a pool holds more tasks than it has slots",
-    file: "worker-sim/pool/jobs.ts",
+    file: "worker-sim/pool/jobs/jobs.ts",
     before: "if (this.free <= 0) return undefined;",
     after: "if (this.free < -10) return undefined;",
     killer: test("test/worker-sim/jobs.test.ts", "a pool takes no more leases than it has slots"),
@@ -59,7 +59,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "proved-again",
     fault: "a task that was just finished is proved again",
-    file: "worker-sim/pool/jobs.ts",
+    file: "worker-sim/pool/jobs/jobs.ts",
     before: "return this.#jobs.has(lease_id) || this.#finished.has(lease_id);",
     after: "return this.#jobs.has(lease_id);",
     killer: test(
@@ -70,7 +70,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "finished-pile-up",
     fault: "a pool's memory grows with every task",
-    file: "worker-sim/pool/jobs.ts",
+    file: "worker-sim/pool/jobs/jobs.ts",
     before: "if (this.#finished.size > FINISHED_KEPT && oldest !== undefined)",
     after: "if (this.#finished.size > 1_000 * FINISHED_KEPT && oldest !== undefined)",
     killer: test(
@@ -81,7 +81,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "unfinished-at-100",
     fault: "a proof is shown as finished while it is being made",
-    file: "worker-sim/pool/progress.ts",
+    file: "worker-sim/pool/jobs/progress.ts",
     before: "const share = Math.min(running_ms / Math.max(typical_ms, 1), UNFINISHED_MAX);",
     after: "const share = Math.min(running_ms / Math.max(typical_ms, 1), 1);",
     killer: test(
@@ -92,7 +92,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "progress-stuck-in-past",
     fault: "progress is shown by how long the first proof took",
-    file: "worker-sim/pool/progress.ts",
+    file: "worker-sim/pool/jobs/progress.ts",
     before: "before + WEIGHT_OF_LATEST * (duration_ms - before)",
     after: "before",
     killer: test("test/worker-sim/progress.test.ts", "the estimate follows changes in proving time"),
@@ -111,7 +111,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "file-in-use-deleted",
     fault: "the cache deletes a file that another pool uses",
-    file: "worker-sim/artifacts/room.ts",
+    file: "worker-sim/artifacts/eviction.ts",
     before: "...files.filter(isUnused)",
     after: "...files",
     killer: test(
@@ -148,14 +148,14 @@ export const pool: readonly Mutation[] = [
     before: "allowsLoopback(urls, token)",
     after: "allowsLoopback(urls, undefined)",
     killer: test(
-      "test/worker-sim/pool-group.test.ts",
+      "test/worker-sim/pool.test.ts",
       "a pool with a token reads nothing from its own machine, because users elsewhere choose URLs too",
     ),
   },
   {
     id: "command-left-running",
     fault: "a child process that left the process group of its command keeps running",
-    file: "worker-sim/commands/run-command.ts",
+    file: "worker-sim/subprocess/run-command.ts",
     before: "  await killOrphansOf(mark);\n",
     after: "",
     killer: test(
@@ -166,18 +166,18 @@ export const pool: readonly Mutation[] = [
   {
     id: "exit-taken-for-answer",
     fault: "a job program that exits with 0 during its first job completes the task with half a result",
-    file: "worker-sim/commands/resident-program.ts",
+    file: "worker-sim/commands/long-running-program.ts",
     before: "!has_answered && !job.must_answer;",
     after: "!has_answered;",
     killer: test(
-      "test/worker-sim/commands/whole-result.test.ts",
+      "test/worker-sim/commands/result-completeness.test.ts",
       "completes no task by a silent exit, once its entry has answered",
     ),
   },
   {
     id: "timeout-excused",
     fault: 'a command that prints "out of memory" may time out for ever',
-    file: "worker-sim/pool/decisions.ts",
+    file: "worker-sim/failures/blame.ts",
     before: 'if (code === "timed-out") return "task";',
     after: "",
     killer: test(
@@ -210,11 +210,11 @@ export const pool: readonly Mutation[] = [
   {
     id: "restore-supersedes",
     fault: "a pool takes its own record in a backup for a successor, and exits",
-    file: "worker-sim/pool/session.ts",
+    file: "worker-sim/pool/worker/session.ts",
     before: "if (!is_restored) throw",
     after: "throw",
     killer: test(
-      "test/fleet-simulation/incidents.test.ts",
+      "test/simulated-fleet/incidents.test.ts",
       "a pool that has restarted since the backup delivers its running proof to the restored cluster",
     ),
   },
@@ -232,7 +232,7 @@ export const pool: readonly Mutation[] = [
   {
     id: "gpu-shared-by-pools",
     fault: "two pools of one machine use a GPU at the same time",
-    file: "worker-sim/commands/machine-locks.ts",
+    file: "worker-sim/machine/locks.ts",
     before: "resolve(undefined)",
     after: "resolve(() => {})",
     killer: test(

@@ -5,12 +5,12 @@ const GROTH16 = "worker-sim/prover/groth16";
 const COMMON = "worker-sim/prover/common";
 const BUILT_IN = "worker-sim/prover/built-in";
 const PLONK = "worker-sim/prover/plonk";
-const THREADS = "worker-sim/prover/threads.ts";
-const DISPATCH = "worker-sim/prover/dispatch.ts";
+const THREADS = "worker-sim/prover/dispatch/threads.ts";
+const DISPATCH = "worker-sim/prover/dispatch/dispatch.ts";
 const AGREEMENT = "test/worker-sim/groth16/agreement.unit.test.ts";
 const HELPERS = "test/worker-sim/groth16/helpers.unit.test.ts";
 const CHECKS = "test/worker-sim/groth16/checks.test.ts";
-const KEPT_KEYS = "test/worker-sim/groth16/kept-keys.unit.test.ts";
+const KEPT_KEYS = "test/worker-sim/groth16/key-cache.unit.test.ts";
 const DERIVATION = "test/worker-sim/groth16/derivation.unit.test.ts";
 const SWITCHES = "test/worker-sim/groth16/switches.test.ts";
 const PLONK_AGREEMENT = "test/worker-sim/plonk/agreement.test.ts";
@@ -53,7 +53,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "idle-keys-stay",
     fault: "loaded keys exceed MEMORY_GB",
-    file: `${BUILT_IN}/kept-keys.ts`,
+    file: `${BUILT_IN}/key-cache.ts`,
     before: "!isProtected(other)) this.forget(other);",
     after: "!isProtected(other)) continue;",
     killer: test(
@@ -235,7 +235,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "derivation-keeps-memory",
     fault: "a derivation keeps the memory that a proof has reserved",
-    file: `${BUILT_IN}/kept-keys.ts`,
+    file: `${BUILT_IN}/key-cache.ts`,
     before: "this.#switches.stop();",
     after: ";",
     killer: test(
@@ -246,7 +246,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "derivation-evicted-like-a-cache",
     fault: "the fallback for a wrong witness wastes a derivation, although the memory is enough for both",
-    file: `${BUILT_IN}/kept-keys.ts`,
+    file: `${BUILT_IN}/key-cache.ts`,
     before: "this.#switches.isCostly(other)",
     after: "false",
     killer: test(SWITCHES, "points without a file outlast a shortage that evicts any other idle key"),
@@ -254,7 +254,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "fallback-stops-derivation",
     fault: "any client can stop a derivation, by making snarkjs take its memory",
-    file: `${BUILT_IN}/kept-keys.ts`,
+    file: `${BUILT_IN}/key-cache.ts`,
     before: "protect(() => this.#protectedBytes())",
     after: "protect(() => 0)",
     killer: test(SWITCHES, "a wrong witness neither stops a derivation nor drops points without a file"),
@@ -289,7 +289,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "derived-file-outlives-downloads",
     fault: "the cache deletes a circuit's files before derived points",
-    file: "worker-sim/artifacts/room.ts",
+    file: "worker-sim/artifacts/eviction.ts",
     before: "rank(a) - rank(b) || ",
     after: "",
     killer: test(
@@ -399,7 +399,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "plonk-fallback-unverified",
     fault: "an invalid PLONK proof of snarkjs is delivered, and counts as a fault of the built-in prover",
-    file: "worker-sim/prover/thread.ts",
+    file: "worker-sim/prover/thread/main.ts",
     before: 'protocol !== "fflonk"',
     after: 'protocol === "groth16"',
     killer: test(
@@ -410,7 +410,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "plonk-without-signals-crashes",
     fault: "a wrong witness for a PLONK key without public signals counts as a fault of the machine",
-    file: "worker-sim/prover/thread.ts",
+    file: "worker-sim/prover/thread/main.ts",
     before: "nPublic === 0",
     after: "false",
     killer: test(
@@ -432,7 +432,7 @@ export const prover: readonly Mutation[] = [
   {
     id: "snarkjs-files-stay-open",
     fault: "on Node 26, a wrong PLONK witness crashes the thread during a later task",
-    file: "worker-sim/prover/snarkjs.ts",
+    file: "worker-sim/prover/thread/snarkjs.ts",
     before: "opened.push(file);",
     after: "",
     killer: test(PLONK_CHECKS, "snarkjs leaves no file open after a wrong witness"),

@@ -1,8 +1,8 @@
 /** Faults in the recompiler for witness calculators, and in the rules that keep its bugs from affecting tasks. */
 import { type Mutation, test } from "../mutation.ts";
 
-const SUPERVISOR = "worker-sim/prover/recompiled-calculators.ts";
-const PLAN = "worker-sim/prover/witness-plan.ts";
+const SUPERVISOR = "worker-sim/prover/dispatch/recompiled-calculators.ts";
+const PLAN = "worker-sim/prover/calculator/witness-plan.ts";
 const FALLBACK = "test/worker-sim/recompiler/fallback.test.ts";
 const DIFFERENTIAL = "test/worker-sim/recompiler/recompile.test.ts";
 const FALLS_BACK = test(
@@ -120,7 +120,7 @@ export const recompiler: readonly Mutation[] = [
   {
     id: "recompiled-witness-unverified",
     fault: "a recompiled witness is written to disk, or used for an unverified proof",
-    file: "worker-sim/prover/dispatch.ts",
+    file: "worker-sim/prover/dispatch/dispatch.ts",
     before: "await ask(job, undefined, signal).finally",
     after: "await calculators.run(job, signal, (planned) => ask(planned, undefined, signal)).finally",
     killer: test(FALLBACK, "witness files and unverified proofs always come from the original calculator"),

@@ -36,18 +36,18 @@ export const scheduling: readonly Mutation[] = [
     before: "const MOVES_MAX = 2;",
     after: "const MOVES_MAX = 200;",
     killer: test(
-      "test/fleet-simulation/incidents.test.ts",
+      "test/simulated-fleet/incidents.test.ts",
       "an urgent task of another circuit arrives during each proof, and few prefetches are wasted",
     ),
   },
   {
     id: "slow-answer-goes-last",
     fault: "an urgent task goes last in its pool if the answer with its lease was slow",
-    file: "worker-sim/pool/jobs.ts",
+    file: "worker-sim/pool/jobs/jobs.ts",
     before: "const replaces = this.#finished",
     after: "const replaces = job.keeps_slot && this.#finished",
     killer: test(
-      "test/fleet-simulation/simulation.test.ts",
+      "test/simulated-fleet/simulation.test.ts",
       "an urgent task goes first although the answer with its lease was slow",
     ),
   },
@@ -58,7 +58,7 @@ export const scheduling: readonly Mutation[] = [
     before: '(state.rules < RULE.repairsRecall || one.outcome === "released")',
     after: "state.rules > 0",
     killer: test(
-      "test/fleet-simulation/simulation.test.ts",
+      "test/simulated-fleet/simulation.test.ts",
       "a pool that has timed no proof takes over a task that it has begun before",
     ),
   },
@@ -201,7 +201,7 @@ export const scheduling: readonly Mutation[] = [
     before: "const INTERRUPTIONS_MAX = 10;",
     after: "const INTERRUPTIONS_MAX = 10_000;",
     killer: test(
-      "test/fleet-simulation/incidents.test.ts",
+      "test/simulated-fleet/incidents.test.ts",
       "a pool is stopped every ten minutes for a day, and a long proof is ahead of a backlog",
     ),
   },

@@ -2,7 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const MISTAKES = "test/proofs/sp1-compressed/mistakes.cluster.test.ts";
-const OUTCOMES = "worker-sim/pool/job-outcomes.ts";
+const OUTCOMES = "worker-sim/pool/jobs/job-outcomes.ts";
 const ANSWERED = test(
   MISTAKES,
   "a program with another key pauses its circuit and keeps running, the tasks wait, and a restart ends the pause",
@@ -54,7 +54,7 @@ export const sp1: readonly Mutation[] = [
   {
     id: "sp1-pause-without-backoff",
     fault: "a prover with another program wastes a proof after every minute",
-    file: "worker-sim/pool/circuit-pauses.ts",
+    file: "worker-sim/pool/jobs/circuit-pauses.ts",
     before: "count: count + 1",
     after: "count",
     killer: test(

@@ -7,7 +7,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-empty-error",
     fault: "an empty error is a success",
-    file: "worker-sim/commands/strict-answer.ts",
+    file: "worker-sim/commands/strict-response.ts",
     before: "error === null && exit === 0",
     after: "!error && exit === 0",
     killer: test(STRICT, "fails with any other error or exit"),
@@ -15,7 +15,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-any-object",
     fault: "a log line of JSON is a success",
-    file: "worker-sim/commands/strict-answer.ts",
+    file: "worker-sim/commands/strict-response.ts",
     before: '(hasOnly("error", "exit") || isResult(object))',
     after: "true",
     killer: test(STRICT, "may print any other line between two writes"),
@@ -23,7 +23,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-exit",
     fault: "the exit of a job program is a success",
-    file: "worker-sim/commands/resident-program.ts",
+    file: "worker-sim/commands/long-running-program.ts",
     before: "is_one_shot = !strict && ",
     after: "is_one_shot = ",
     killer: test(STRICT, "completes no task by an exit in its first job"),
@@ -31,7 +31,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-writer-awaited",
     fault: "a writer that is killed after the success leaves half a result",
-    file: "worker-sim/prover/whole-result.ts",
+    file: "worker-sim/results/result-completeness.ts",
     before: "if (expected.strict) {",
     after: "if (false) {",
     killer: test(STRICT, "fails if it leaves a writer, which could be killed halfway"),

@@ -9,7 +9,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "signals-not-reduced",
     fault: "a witness command gets a negative number, on which circom's calculator aborts",
-    file: "worker-sim/prover/job-witness.ts",
+    file: "worker-sim/prover/thread/job-witness.ts",
     before: "String(toElement(value, order))",
     after: "String(value)",
     killer: DECIMALS,
@@ -17,7 +17,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "signals-rounded",
     fault: "a number above 2^53 in an input file is rounded on its way to a witness command",
-    file: "worker-sim/prover/job-witness.ts",
+    file: "worker-sim/prover/thread/job-witness.ts",
     before: "withQuotedIntegers(parseExactJson(bytes))",
     after: 'JSON.parse(Buffer.from(bytes).toString(), (_, v) => (typeof v === "number" ? String(v) : v))',
     killer: DECIMALS,
@@ -33,7 +33,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "wrong-witness-blames-machine",
     fault: "a wrong PLONK witness counts as a crash of the prover, and is repeated for a day",
-    file: "worker-sim/prover/thread.ts",
+    file: "worker-sim/prover/thread/main.ts",
     before: "UNSATISFIED.test(String(error))",
     after: "false",
     killer: test(COMMAND, "a wrong witness for PLONK fails as no-proof, and not as a crash"),
@@ -41,7 +41,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "different-failures-blame-witness",
     fault: "a machine that corrupts its proofs rejects a right witness",
-    file: "worker-sim/prover/dispatch.ts",
+    file: "worker-sim/prover/dispatch/dispatch.ts",
     before: "other.fingerprint === made.fingerprint",
     after: "true",
     killer: test(WRONG, "$protocol on $curve: a machine that corrupts its proofs blames itself"),
@@ -49,7 +49,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "damaged-witness-rejected",
     fault: "a right witness is rejected because this machine has damaged its file",
-    file: "worker-sim/prover/diagnosis.ts",
+    file: "worker-sim/prover/dispatch/diagnosis.ts",
     before: "!== witnessSha256",
     after: '=== ""',
     killer: test(WRONG, "a witness file that is damaged %s is the machine's fault, sealed or not"),
@@ -57,7 +57,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "self-test-ignored",
     fault: "a machine that can't prove anything rejects a witness",
-    file: "worker-sim/prover/diagnosis.ts",
+    file: "worker-sim/prover/dispatch/diagnosis.ts",
     before: "!(await passesSelfTest(signal))",
     after: "false",
     killer: test(WRONG, "a machine that fails its self-test rejects no witness"),
@@ -65,7 +65,7 @@ export const witness: readonly Mutation[] = [
   {
     id: "any-rejection-confirms",
     fault: "a lone machine confirms a rejection with a different one",
-    file: "worker-sim/pool/second-opinion.ts",
+    file: "worker-sim/prover/second-opinion.ts",
     before: "rejected_here.get(key) === fingerprint",
     after: "rejected_here.has(key)",
     killer: test(

@@ -8,7 +8,7 @@ import { type Client, createClient } from "../../../src/client/index.ts";
 import { readPoolConfiguration } from "../../../worker-sim/pool/configuration.ts";
 import { runPool } from "../../../worker-sim/pool/library.ts";
 import { PoolMetrics } from "../../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../../worker-sim/pool/pool-group.ts";
+import { createPool } from "../../../worker-sim/pool/pool.ts";
 import { troika } from "../../cli/in-process.ts";
 import { type Cluster, ready, startCluster } from "../../cluster/harness.ts";
 import { sha256Of } from "../../files/support.ts";
@@ -79,7 +79,7 @@ async function startPool(circuit: string, PROVERS_FILE: string): Promise<() => P
     ARTIFACTS_DIR: join(folder, `${circuit}-pool`),
   };
   const configuration = readPoolConfiguration(env);
-  const pool = await createPoolGroup({ configuration, client, metrics: new PoolMetrics(), log() {}, env });
+  const pool = await createPool({ configuration, client, metrics: new PoolMetrics(), log() {}, env });
   const running = pool.run();
   function end(): Promise<void> {
     pool.drain();

@@ -1,6 +1,6 @@
 /**
  * A group whose messages arrive at once. The test decides which messages are lost and when time passes. Groups
- * with random faults are in `test/simulation`.
+ * with random faults are in `test/raft/simulation`.
  */
 import type { Configuration } from "../../../src/raft/index.ts";
 import { type Overrides, Replica, type TestMessage, TIMING } from "./replica.ts";

@@ -14,7 +14,7 @@ import {
   type Requester,
   type SnapshotDescriptor,
 } from "../../../src/raft/index.ts";
-import { Random } from "../../simulation/random.ts";
+import { Random } from "../simulation/random.ts";
 import { Disk, type DiskStart, type TestEntry } from "./disk.ts";
 
 export type TestMessage = Message<string>;

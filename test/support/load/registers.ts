@@ -6,7 +6,7 @@
  * Nothing is repeated here: one request is one operation. An answer of 503 or 429 says that nothing happened, so that
  * operation must never be seen; one without an answer, or with "outcome unknown", may be seen from then on, or never.
  */
-import { type Operation, unexplained } from "../../simulation/linearizability.ts";
+import { type Operation, unexplained } from "../../raft/simulation/linearizability.ts";
 import { answerOf, nameOf, pause, READ_MS, type Work } from "./clients.ts";
 
 const RACERS = 4;

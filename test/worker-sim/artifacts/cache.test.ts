@@ -10,7 +10,7 @@ import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../../src/client/index.ts";
 import { type Artifact, type ArtifactCache, openArtifactCache } from "../../../worker-sim/artifacts/cache.ts";
-import { fetchTaskFiles } from "../../../worker-sim/prover/task-files.ts";
+import { fetchTaskFiles } from "../../../worker-sim/prover/downloads/task-files.ts";
 import { type FileServer, startFileServer } from "./file-server.ts";
 
 const MB = 1 << 20;

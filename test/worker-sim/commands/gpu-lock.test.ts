@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { lockGpu } from "../../../worker-sim/commands/machine-locks.ts";
+import { lockGpu } from "../../../worker-sim/machine/locks.ts";
 
 test.runIf(process.platform === "linux")(
   "a pool that always has another proof lets a waiting one have the GPU",

@@ -6,10 +6,10 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { killOrphansOfDeadPools } from "../../../worker-sim/commands/orphans.ts";
+import { killOrphansOfDeadPools } from "../../../worker-sim/machine/orphans.ts";
 import { remainingProcesses, until } from "./processes.ts";
 
-const RUN_COMMAND = fileURLToPath(new URL("../../../worker-sim/commands/run-command.ts", import.meta.url));
+const RUN_COMMAND = fileURLToPath(new URL("../../../worker-sim/subprocess/run-command.ts", import.meta.url));
 const CACHE = new URL("../../../worker-sim/artifacts/cache.ts", import.meta.url).href;
 
 let mark: string;

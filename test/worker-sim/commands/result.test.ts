@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { circuitDefinition, registeredVerifier } from "../../../src/proofs/registered/index.ts";
-import { startResident } from "../../../worker-sim/commands/resident-program.ts";
-import { type Result, readResult } from "../../../worker-sim/commands/result.ts";
-import { runCommand } from "../../../worker-sim/commands/run-command.ts";
+import { startLongRunning } from "../../../worker-sim/commands/long-running-program.ts";
+import { type Result, readResult } from "../../../worker-sim/subprocess/read-result.ts";
+import { runCommand } from "../../../worker-sim/subprocess/run-command.ts";
 import { caseFile } from "../../circuits/index.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "troika-result-"));
@@ -59,7 +59,7 @@ test.each([`${LONG_LOG}; echo "$0"`, `echo "$0"; ${LONG_LOG}`])("%s has a valid 
 
 test("a log line in JSON is not the answer of a resident program", async () => {
   const options = shell(`while read job; do echo '{"level":"warn","error":"slow"}'; echo "$0"; done`);
-  const program = startResident(options, undefined);
+  const program = startLongRunning(options, undefined);
   const { stdout } = await program
     .prove({
       ...options,

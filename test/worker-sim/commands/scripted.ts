@@ -7,7 +7,7 @@ import { type ArtifactCache, openArtifactCache } from "../../../worker-sim/artif
 import { type CommandProver, createCommandProver } from "../../../worker-sim/commands/command-prover.ts";
 import { openFailedOutputs } from "../../../worker-sim/commands/failed-outputs.ts";
 import type { Command } from "../../../worker-sim/commands/provers-file.ts";
-import type { RegisteredCircuit } from "../../../worker-sim/prover/registered-circuit.ts";
+import type { RegisteredCircuit } from "../../../worker-sim/prover/downloads/registered-circuit.ts";
 
 export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
 

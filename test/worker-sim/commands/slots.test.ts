@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { lockGpu } from "../../../worker-sim/commands/machine-locks.ts";
+import { lockGpu } from "../../../worker-sim/machine/locks.ts";
 import { createSlots, type Slot, type Slots } from "../../../worker-sim/commands/slots.ts";
 import { until } from "./processes.ts";
 

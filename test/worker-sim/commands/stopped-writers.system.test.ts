@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { startGuarded } from "../../../process/guarded.ts";
-import type { Proved } from "../../../worker-sim/prover/prover.ts";
-import { ProverError } from "../../../worker-sim/prover/prover-error.ts";
-import { Random } from "../../simulation/random.ts";
+import type { Proved } from "../../../worker-sim/contract/prover.ts";
+import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
+import { Random } from "../../raft/simulation/random.ts";
 import { scriptedProvers, TASK } from "./scripted.ts";
 
 const SEED = Number(process.env.SEED ?? 1);
@@ -143,7 +143,7 @@ with open(sys.argv[1], "wb", buffering=0) as file:
     import { spawn } from "node:child_process";
     import { once } from "node:events";
     import { statSync } from "node:fs";
-    import { evidenceOf } from ${JSON.stringify(import.meta.resolve("../../../worker-sim/prover/whole-result.ts"))};
+    import { evidenceOf } from ${JSON.stringify(import.meta.resolve("../../../worker-sim/results/result-completeness.ts"))};
     const [, writer, path] = process.argv;
     const child = spawn("python3", ["-c", writer, path]);
     await once(child.stdout, "data");

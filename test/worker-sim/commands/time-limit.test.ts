@@ -1,6 +1,6 @@
 /** What a command's failure says when the pool has stopped it at its time limit. */
 import { expect, test } from "vitest";
-import { ProverError } from "../../../worker-sim/prover/prover-error.ts";
+import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import { scriptedProvers, TASK } from "./scripted.ts";
 
 const { serve } = scriptedProvers();

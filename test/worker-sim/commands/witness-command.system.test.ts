@@ -22,8 +22,8 @@ import { FIELD_ORDER } from "../../../src/proofs/field.ts";
 import { witnessSizeOf } from "../../../worker-sim/commands/calculator-files.ts";
 import { readPoolConfiguration } from "../../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../../worker-sim/pool/pool-group.ts";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { createPool } from "../../../worker-sim/pool/pool.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { troika } from "../../cli/in-process.ts";
 import { type Cluster, eventually, ready, startCluster } from "../../cluster/harness.ts";
@@ -124,7 +124,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
       PROVERS_FILE: at("provers.json"),
       TROIKA_IDENTITY_FILE: at("pool.key"),
     };
-    const pool = await createPoolGroup({
+    const pool = await createPool({
       configuration: readPoolConfiguration(env),
       client,
       metrics: new PoolMetrics(),

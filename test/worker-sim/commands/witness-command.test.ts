@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
 import { calculateWitness } from "../../../worker-sim/commands/witness-command.ts";
-import answer from "../../../worker-sim/prover/thread.ts";
+import answer from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 

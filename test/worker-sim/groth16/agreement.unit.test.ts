@@ -3,7 +3,7 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { Buckets } from "../../../worker-sim/prover/common/buckets.ts";
 import { windowsOf } from "../../../worker-sim/prover/common/costs.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll } from "vitest";
-import { GROTH16_SECTION } from "../../../worker-sim/prover/binary-files.ts";
+import { GROTH16_SECTION } from "../../../worker-sim/prover/files/binary-files.ts";
 
 export const folder = mkdtempSync(join(tmpdir(), "troika-groth16-"));
 afterAll(() => rmSync(folder, { recursive: true }));

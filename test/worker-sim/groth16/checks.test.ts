@@ -5,7 +5,7 @@ import { afterAll, expect, onTestFinished, test } from "vitest";
 import { atOnce } from "../../../src/proofs/steps.ts";
 import { keyVerifier } from "../../../src/proofs/systems/circom/protocol.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { changedKey, type SectionOf } from "./changed-keys.ts";
 

@@ -4,7 +4,7 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { afterAll, expect, test } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { groupOf } from "../../../worker-sim/prover/common/buckets.ts";
 import { range, WORDS } from "../../../worker-sim/prover/common/limbs.ts";
 import { type Bases, sharedArray } from "../../../worker-sim/prover/common/msm.ts";

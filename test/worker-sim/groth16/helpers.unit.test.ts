@@ -3,7 +3,11 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
-import { emptyWitness, readProvingKey, WITNESS_HEAD_BYTES } from "../../../worker-sim/prover/binary-files.ts";
+import {
+  emptyWitness,
+  readProvingKey,
+  WITNESS_HEAD_BYTES,
+} from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { supportsAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
 import { groupOf } from "../../../worker-sim/prover/common/buckets.ts";

@@ -8,8 +8,8 @@ import {
   emptyWitness,
   readProvingKey,
   WITNESS_HEAD_BYTES,
-} from "../../../worker-sim/prover/binary-files.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
+} from "../../../worker-sim/prover/files/binary-files.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, SCHEMES } from "../../circuits/index.ts";
 import { folder } from "./changed-keys.ts";
 

@@ -4,15 +4,15 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { type Demand, Machine } from "../../../worker-sim/pool/machine.ts";
-import { GROTH16_SECTION } from "../../../worker-sim/prover/binary-files.ts";
-import { builtInFiles } from "../../../worker-sim/prover/built-in-files.ts";
+import { type Demand, Machine } from "../../../worker-sim/machine/admission-control.ts";
+import { GROTH16_SECTION } from "../../../worker-sim/prover/files/binary-files.ts";
+import { builtInFiles } from "../../../worker-sim/prover/files/built-in-files.ts";
 import { DOMAIN_MAX } from "../../../worker-sim/prover/common/limits.ts";
 import { affordableCores, estimateOf, fixedBytes } from "../../../worker-sim/prover/memory-estimate.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles } from "../../circuits/index.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
-import { Random } from "../../simulation/random.ts";
+import { Random } from "../../raft/simulation/random.ts";
 import { changedKey } from "./changed-keys.ts";
 
 const BUILT_IN = { rapidsnark: false, built_in: true };

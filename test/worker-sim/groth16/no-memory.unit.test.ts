@@ -1,7 +1,7 @@
 // The system can refuse memory that the pool has reserved, as under `ulimit -v`. snarkjs needs more, so it must not repeat such a proof.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { emptyWitness, readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { emptyWitness, readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { loadChecked, proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";

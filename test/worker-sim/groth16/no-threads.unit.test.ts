@@ -2,9 +2,9 @@
 
 import { Worker } from "node:worker_threads";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
-import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
+import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { WORDS } from "../../../worker-sim/prover/common/limbs.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
@@ -31,7 +31,7 @@ test("a precomputation whose thread cannot start does not end the pool, and is t
   const unhandled = vi.fn();
   process.on("unhandledRejection", unhandled);
   onTestFinished(() => void process.off("unhandledRejection", unhandled));
-  const keys = new KeptKeys(() => Infinity);
+  const keys = new KeyCache(() => Infinity);
   for (let proof = 0; proof < 500; proof++) {
     const use = await keys.begin(zkey);
     await keys.load(use, async () => loaded);

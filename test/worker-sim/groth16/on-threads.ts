@@ -5,7 +5,7 @@
 import { setTimeout } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { enableAvx2 } from "../../../worker-sim/prover/common/avx2.ts";
 import { bestWidth } from "../../../worker-sim/prover/common/costs.ts";

@@ -5,22 +5,22 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { DerivedStore } from "../../../worker-sim/artifacts/cache.ts";
-import { type Demand, Machine } from "../../../worker-sim/pool/machine.ts";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { type Demand, Machine } from "../../../worker-sim/machine/admission-control.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { encodeDerived, readDerived } from "../../../worker-sim/prover/built-in/derived-file.ts";
-import { hasDerivedPoints, KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
+import { hasDerivedPoints, KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
-import { createDispatcher } from "../../../worker-sim/prover/dispatch.ts";
+import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
 import { derive } from "../../../worker-sim/prover/groth16/derivation.ts";
 import { derivationCosts, proofAdditions } from "../../../worker-sim/prover/groth16/domain-costs.ts";
 import { type DomainSizes, loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { computeMsms, createWork, msmSizesOf } from "../../../worker-sim/prover/groth16/proof.ts";
-import { witnessOf } from "../../../worker-sim/prover/job-witness.ts";
+import { witnessOf } from "../../../worker-sim/prover/thread/job-witness.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
-import { ProverError } from "../../../worker-sim/prover/prover-error.ts";
+import { ProverError } from "../../../worker-sim/failures/prover-error.ts";
 import type { ThreadAnswer } from "../../../worker-sim/prover/thread-job.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { CIRCUITS, circuitFiles, recorded } from "../../circuits/index.ts";
 import { changedKey, folder } from "./changed-keys.ts";
 import { changeFile, spoiled, storeIn } from "./derived-points.ts";
@@ -49,7 +49,7 @@ const SLOW = { timeout: 110_000, interval: 5 };
 function open(disk = storeIn(folder), machine?: Machine) {
   const memory = { spare_bytes: Infinity };
   const switches: string[] = [];
-  const keys = new KeptKeys(() => (machine ?? memory).spare_bytes, {
+  const keys = new KeyCache(() => (machine ?? memory).spare_bytes, {
     store: disk.store,
     fallbacks: machine,
     onSwitch: (_, source) => switches.push(source),

@@ -7,8 +7,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../../src/client/index.ts";
 import { readPoolConfiguration } from "../../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../../worker-sim/pool/metrics.ts";
-import { createPoolGroup } from "../../../worker-sim/pool/pool-group.ts";
-import { readProvingKey } from "../../../worker-sim/prover/binary-files.ts";
+import { createPool } from "../../../worker-sim/pool/pool.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
 import { derive } from "../../../worker-sim/prover/groth16/derivation.ts";
 import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
@@ -46,7 +46,7 @@ test("a restarted pool switches to the cached points, with one log line and one 
 
   const metrics = new PoolMetrics();
   const log: unknown[] = [];
-  const pool = await createPoolGroup({
+  const pool = await createPool({
     configuration: readPoolConfiguration({
       TROIKA_URL: coordinator.url,
       CONCURRENCY: "1",

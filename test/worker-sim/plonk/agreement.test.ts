@@ -5,7 +5,7 @@ import { bn254 } from "@noble/curves/bn254.js";
 import { numberToBytesLE } from "@noble/curves/utils.js";
 import { plonk } from "snarkjs";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { readProvingKey, readWitness } from "../../../worker-sim/prover/binary-files.ts";
+import { readProvingKey, readWitness } from "../../../worker-sim/prover/files/binary-files.ts";
 import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
 import { Helpers, helpThrough } from "../../../worker-sim/prover/built-in/helpers.ts";
 import { range } from "../../../worker-sim/prover/common/limbs.ts";

@@ -10,19 +10,19 @@ import {
   writeFileSync,
 } from "node:fs";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
-import { PLONK_SECTION, readProvingKey, readWitness } from "../../../worker-sim/prover/binary-files.ts";
+import { PLONK_SECTION, readProvingKey, readWitness } from "../../../worker-sim/prover/files/binary-files.ts";
 import { proveBuiltIn } from "../../../worker-sim/prover/built-in/checked.ts";
 import { Helpers } from "../../../worker-sim/prover/built-in/helpers.ts";
-import { KeptKeys } from "../../../worker-sim/prover/built-in/kept-keys.ts";
+import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
 import { proveUnchecked } from "../../../worker-sim/prover/built-in/protocols.ts";
 import { GATES_MAX } from "../../../worker-sim/prover/common/limits.ts";
 import { loadWitness } from "../../../worker-sim/prover/common/reading.ts";
 import { estimateOf } from "../../../worker-sim/prover/memory-estimate.ts";
 import { violatedGates } from "../../../worker-sim/prover/plonk/gates.ts";
 import { loadPlonkKey } from "../../../worker-sim/prover/plonk/key.ts";
-import answer from "../../../worker-sim/prover/thread.ts";
+import answer from "../../../worker-sim/prover/thread/main.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { appendEmptySection } from "../../circuits/trapdoor-key.ts";
 import { changedSections, folder } from "../groth16/changed-keys.ts";
 import { startSnarkjs } from "../snarkjs.ts";
@@ -258,7 +258,7 @@ test("a key's points are precomputed after some proofs, and the key counts again
   const key = await loadPlonkKey(large.zkey, await readProvingKey(large.zkey));
   const { msm_sizes } = proveUnchecked(key, await loadWitness(large.witness, key.header.witness_size), ALONE);
   let spare_bytes = Infinity;
-  const keys = new KeptKeys(() => spare_bytes);
+  const keys = new KeyCache(() => spare_bytes);
   onTestFinished(() => keys.close());
   async function use(read = async () => key) {
     const used = await keys.begin("key");

@@ -2,9 +2,9 @@
 
 import { plonk, zKey } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
-import { PLONK_SECTION, withSections } from "../../../worker-sim/prover/binary-files.ts";
+import { PLONK_SECTION, withSections } from "../../../worker-sim/prover/files/binary-files.ts";
 import { range } from "../../../worker-sim/prover/common/limbs.ts";
-import { startThreads } from "../../../worker-sim/prover/threads.ts";
+import { startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
 import { hasEvm, library, startEvm } from "../../clients/evm/evm.ts";
 import { seeded } from "../../proofs/random.ts";
 import { folder } from "../groth16/changed-keys.ts";

@@ -7,13 +7,21 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { readSignals } from "../../../src/proofs/signal-input.ts";
-import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator.ts";
-import { COMPARE_EVERY, RecompiledCalculators } from "../../../worker-sim/prover/recompiled-calculators.ts";
+import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator/calculator.ts";
+import {
+  COMPARE_EVERY,
+  RecompiledCalculators,
+} from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
 import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
 import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
-import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/threads.ts";
-import { calculateAsPlanned, newPlan, reported, STATE } from "../../../worker-sim/prover/witness-plan.ts";
+import { type BuiltInOptions, startThreads } from "../../../worker-sim/prover/dispatch/threads.ts";
+import {
+  calculateAsPlanned,
+  newPlan,
+  reported,
+  STATE,
+} from "../../../worker-sim/prover/calculator/witness-plan.ts";
 import { circuitFiles } from "../../circuits/index.ts";
 import { eventually } from "../../cluster/harness.ts";
 import { compileCircom } from "./differential.ts";

@@ -10,9 +10,9 @@ import type { ClusterView } from "../../../src/api/members.ts";
 import { deferred } from "../../../src/client/deferred.ts";
 import { ClientError, hasCode, isRefusal } from "../../../src/client/errors.ts";
 import type { Fallback, Round } from "../../../src/client/fallback.ts";
-import type { PoolLog } from "../log.ts";
-import { spread } from "../spread.ts";
-import type { Learned, Memory } from "./memory.ts";
+import type { PoolLog } from "../../log.ts";
+import { spread } from "./spread.ts";
+import type { Learned, AddressFile } from "./address-file.ts";
 
 /** A check of the founding is valid for this long. Reviews renew it well before. */
 const CHECK_VALID_MS = 20_000;
@@ -33,7 +33,7 @@ export interface Seen {
 export interface AddressBookOptions {
   readonly configured: readonly string[];
   readonly worker_id: string;
-  readonly memory: Memory;
+  readonly memory: AddressFile;
   readonly learned: Learned | undefined;
   /** Reads `/health` without a token. Resolves with undefined unless Troika answers. */
   readonly probe: (url: string) => Promise<Seen | undefined>;

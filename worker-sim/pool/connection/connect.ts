@@ -7,10 +7,10 @@ import { backoff } from "../../../src/client/backoff.ts";
 import { addresses, fetchOf } from "../../../src/client/channel.ts";
 import { createClientWith } from "../../../src/client/create.ts";
 import { type Client, type ClientOptions, createClient } from "../../../src/client/index.ts";
-import type { PoolLog } from "../log.ts";
-import { spread } from "../spread.ts";
+import type { PoolLog } from "../../log.ts";
+import { spread } from "./spread.ts";
 import { AddressBook, type Seen } from "./address-book.ts";
-import { openMemory } from "./memory.ts";
+import { openAddressFile } from "./address-file.ts";
 import { reachabilityCheck } from "./reachability.ts";
 
 /**
@@ -55,7 +55,7 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
   if (pool.learn_addresses === false || given.binding !== undefined) return createClient(options);
   const send = fetchOf(options);
   const probe = (url: string): Promise<Seen | undefined> => readHealth(send, url, signal);
-  const memory = openMemory(directory, configured, log);
+  const memory = openAddressFile(directory, configured, log);
   const logUntilStopped: PoolLog = (...line) => signal.aborted || log(...line);
   const learned = await memory.read();
   const book = new AddressBook({ configured, worker_id, memory, learned, probe, log: logUntilStopped });

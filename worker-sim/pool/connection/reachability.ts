@@ -2,7 +2,7 @@
  * Probes all addresses that a pool knows, so that its operator learns before an outage whether the pool can fail over. Behind NAT, the
  * hosts' own addresses are often unreachable, and several DNS names may still point to one host.
  */
-import type { PoolLog } from "../log.ts";
+import type { PoolLog } from "../../log.ts";
 import type { Seen } from "./address-book.ts";
 
 /** DNS and firewalls change without notice, so a good result also expires. */

@@ -13,10 +13,10 @@ import { curveOf, type KeyVerifier, keyVerifier } from "../../../src/proofs/syst
 import { parseKey } from "../../../src/proofs/systems/groth16/key.ts";
 import { groth16 } from "../../../src/proofs/systems/groth16/protocol.ts";
 import { plonk } from "../../../src/proofs/systems/plonk/protocol.ts";
-import { BadFile, type ProvingKey, type Witness } from "../binary-files.ts";
+import { BadFile, type ProvingKey, type Witness } from "../files/binary-files.ts";
 import { loadWitness, publicSignalsOf } from "../common/reading.ts";
-import { ProverError, unsatisfiedKeyError } from "../prover-error.ts";
-import type { ThreadProof } from "../thread-job.ts";
+import { ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import type { Proved } from "../../contract/prover.ts";
 import { type HelpLink, helpThrough } from "./helpers.ts";
 import { type LoadedKey, loadAnyKey, type ProofSizes, proveUnchecked } from "./protocols.ts";
 
@@ -48,12 +48,19 @@ function verifierOf(header: ProvingKey): KeyVerifier {
   return verifier;
 }
 
-function isValid(header: ProvingKey, { proof, public_inputs }: ThreadProof): boolean {
+function isValid(
+  header: ProvingKey,
+  { proof, public_inputs }: Pick<Proved, "proof" | "public_inputs">,
+): boolean {
   return atOnce(verifierOf(header)(proof, public_inputs)).valid;
 }
 
 /** Verifies a Groth16 or PLONK proof that another prover, such as snarkjs, has made. @throws {ProverError} if the proof is invalid */
-export function assertValid(circuit: string, header: ProvingKey, made: ThreadProof): void {
+export function assertValid(
+  circuit: string,
+  header: ProvingKey,
+  made: Pick<Proved, "proof" | "public_inputs">,
+): void {
   if (isValid(header, made)) return;
   throw unsatisfiedKeyError(circuit);
 }
@@ -85,8 +92,8 @@ export async function proveBuiltIn(
   key: LoadedKey,
   { file, witness_size }: Witness,
   helpers: HelpLink,
-  onProof?: (made: ThreadProof) => void,
-): Promise<(ThreadProof & ProofSizes) | undefined> {
+  onProof?: (made: Pick<Proved, "proof" | "public_inputs">) => void,
+): Promise<(Pick<Proved, "proof" | "public_inputs"> & ProofSizes) | undefined> {
   const { header } = key;
   try {
     const witness = await loadWitness(file, witness_size);

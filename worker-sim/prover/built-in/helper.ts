@@ -9,7 +9,7 @@ import { runNextPart } from "../common/stages.ts";
 import { derive } from "../groth16/derivation.ts";
 import type { DerivedBases } from "../groth16/key.ts";
 import { quotientWorkspace } from "../groth16/quotient.ts";
-import { collectAfter, collectWhenAsked } from "./garbage.ts";
+import { collectAfter, collectWhenAsked } from "../../machine/garbage-collection.ts";
 import type { Request } from "./helpers.ts";
 import { stagesOfWork } from "./protocols.ts";
 

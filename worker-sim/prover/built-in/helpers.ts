@@ -9,7 +9,7 @@ import type { Help } from "../common/help.ts";
 import type { Bases } from "../common/msm.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
 import type { DerivationSource } from "../groth16/derivation.ts";
-import { collectAfter } from "./garbage.ts";
+import { collectAfter } from "../../machine/garbage-collection.ts";
 import type { Work } from "./protocols.ts";
 
 /** After a helper thread has exited during its start, no other is started for this long. */

@@ -1,7 +1,7 @@
 // What differs between the two protocols of the built-in prover. The other files of this folder treat both alike.
 
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
-import type { ProvingKey } from "../binary-files.ts";
+import type { ProvingKey } from "../files/binary-files.ts";
 import type { MsmSize } from "../common/costs.ts";
 import type { Help } from "../common/help.ts";
 import type { Stage } from "../common/stages.ts";
@@ -49,7 +49,7 @@ export function proveUnchecked(
 export const stagesOfWork = (work: Work): Stage[] =>
   "powers" in work ? commitmentStages(work) : stagesOf(work);
 
-/** Returns the number of scalars of a proof, by which garbage.ts judges the memory that the proof leaves behind. */
+/** Returns the number of scalars of a proof, by which garbage-collection.ts judges the memory that the proof leaves behind. */
 export function scalarCountOf(header: ProvingKey): number {
   return (isPlonk(header) ? PLONK_MSMS : 1) * header.domain + header.witness_size;
 }

@@ -49,7 +49,7 @@ function listNonzero(digits: Int32Array, count: number): number {
 /** The buckets of Pippenger's method. All instances in a thread use the same WebAssembly memory, so only the newest one is valid. */
 export class Buckets {
   /**
-   * Keeps one instance alive between proofs. Otherwise the collection after each proof (garbage.ts) would free V8's hidden class, and all
+   * Keeps one instance alive between proofs. Otherwise the collection after each proof (garbage-collection.ts) would free V8's hidden class, and all
    * methods would be optimised again.
    */
   static newest: Buckets | undefined;

@@ -1,6 +1,6 @@
 // Which proving keys the built-in prover accepts. This file loads no arithmetic, so the main thread and the command line can use it.
 
-import type { ProvingKey } from "../binary-files.ts";
+import type { ProvingKey } from "../files/binary-files.ts";
 
 /** Groth16's FFT reduces its values lazily, so they grow in each round. A larger domain would make its floating-point products inexact (groth16/fft.ts). */
 export const DOMAIN_MAX = 2 ** 23;

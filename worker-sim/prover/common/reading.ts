@@ -2,7 +2,7 @@
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
-import { BadFile, type Sections, withSections } from "../binary-files.ts";
+import { BadFile, type Sections, withSections } from "../files/binary-files.ts";
 import { groupOf } from "./buckets.ts";
 import type { Degree } from "./curve.ts";
 import { isBlank, LIMBS, range, WORDS } from "./limbs.ts";

@@ -2,7 +2,13 @@
 // binary-files.ts has checked the header and the sizes of the sections. The section B1 (B in G1) is not read, because blinding.ts
 // rerandomises a finished proof, which does not need it.
 
-import { BadFile, GROTH16_SECTION, type ProvingKey, type Sections, withSections } from "../binary-files.ts";
+import {
+  BadFile,
+  GROTH16_SECTION,
+  type ProvingKey,
+  type Sections,
+  withSections,
+} from "../files/binary-files.ts";
 import type { Bases } from "../common/msm.ts";
 import { bytesOf, readBases } from "../common/reading.ts";
 import { countRows, type RowCounts } from "./rows.ts";

@@ -1,7 +1,7 @@
 /** The makers' packages for Noir. They have 160 MB, so Troika's package leaves it to the user to install them. */
 import { createRequire } from "node:module";
 import { BB_VERSION, NOIR_VERSION } from "../../../src/proofs/systems/noir/format.ts";
-import { ProverError } from "../prover-error.ts";
+import { ProverError } from "../../failures/prover-error.ts";
 
 const INSTALL = `npm install --save-exact @aztec/bb.js@${BB_VERSION} @noir-lang/noir_js@${NOIR_VERSION}`;
 /** Older releases of bb.js lack this entry. */

@@ -11,7 +11,7 @@ import {
   type Sections,
   type Witness,
   withSections,
-} from "../binary-files.ts";
+} from "../files/binary-files.ts";
 
 const { Qm, Ql, Qr, Qo, Qc } = PLONK_SECTION;
 /** The sections of qm, ql, qr, qo and qc. An FFLONK key stores the first three in another order. */

@@ -14,7 +14,7 @@ import {
   type ProvingKey,
   type Sections,
   withSections,
-} from "../binary-files.ts";
+} from "../files/binary-files.ts";
 import { range, unpack, WORDS } from "../common/limbs.ts";
 import { type Bases, sharedArray } from "../common/msm.ts";
 import { bytesOf, readBases } from "../common/reading.ts";

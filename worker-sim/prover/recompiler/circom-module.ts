@@ -5,7 +5,7 @@
 
 import { createHash } from "node:crypto";
 import { bytesToNumberLE } from "@noble/curves/utils.js";
-import { HEAD_BYTES, Reader, SECTION } from "../wasm-binary.ts";
+import { HEAD_BYTES, Reader, SECTION } from "../common/wasm-binary.ts";
 import { ANY, match, recognize } from "./decode.ts";
 import { type Code, int32, local, OP, TYPE } from "./instructions.ts";
 import { P, SLOT_BYTES } from "./representation.ts";

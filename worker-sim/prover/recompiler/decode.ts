@@ -1,7 +1,7 @@
 // Decodes and pattern-matches the instructions that circom emits.
 
 import { flatten } from "../common/generator.ts";
-import { Reader } from "../wasm-binary.ts";
+import { Reader } from "../common/wasm-binary.ts";
 import { type Code, OP } from "./instructions.ts";
 
 /** The calculator contains something that the recompiler doesn't handle, so it must run unchanged. */

@@ -13,7 +13,7 @@
 import { invert } from "@noble/curves/abstract/modular.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { list, unsigned } from "../common/generator.ts";
-import { HEAD_BYTES, PAGE_BYTES, Reader, SECTION, sized } from "../wasm-binary.ts";
+import { HEAD_BYTES, PAGE_BYTES, Reader, SECTION, sized } from "../common/wasm-binary.ts";
 import { LIBRARY, parseCalculator, type Segment } from "./circom-module.ts";
 import { recognize } from "./decode.ts";
 import { bytesOf, type Code, int32, OP } from "./instructions.ts";

@@ -21,7 +21,7 @@
 // This layout causes two known differences from the original. Very deep recursion traps, because the stack can't
 // grow. And circom doesn't check array indexes, so one that points beyond the signals or the stack reads different garbage.
 
-import { PAGE_BYTES } from "../wasm-binary.ts";
+import { PAGE_BYTES } from "../common/wasm-binary.ts";
 
 /** The order of BN254's scalar field. */
 export const P = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;

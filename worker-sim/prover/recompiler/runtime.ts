@@ -1,6 +1,6 @@
 // Adapts the three functions of circom's runtime that access slots.
 
-import { Reader } from "../wasm-binary.ts";
+import { Reader } from "../common/wasm-binary.ts";
 import { type CircomFunction, LIBRARY } from "./circom-module.ts";
 import { ANY, decodeFunction, match, recognize } from "./decode.ts";
 import { add32, bytesOf, type Code, call, int32, local, OP, store, TYPE, widen } from "./instructions.ts";

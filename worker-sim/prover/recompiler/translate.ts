@@ -10,7 +10,7 @@
 // same even then. circom-ecdsa contains such calls.
 
 import { flatten, unsigned } from "../common/generator.ts";
-import { Reader } from "../wasm-binary.ts";
+import { Reader } from "../common/wasm-binary.ts";
 import { type CircomFunction, isUnary, LIBRARY, OPERATORS, type Operator } from "./circom-module.ts";
 import { ANY, type Decoded, isMemoryAccess, match, readInstruction, recognize } from "./decode.ts";
 import { FAST_PATHS, type Operation } from "./fast-paths.ts";

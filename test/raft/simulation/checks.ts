@@ -1,0 +1,111 @@
+/**
+ * The invariants, checked at every step: the safety properties of Raft (figure 3 of the paper), durability of
+ * votes and acknowledgements, membership rules, and limits.
+ */
+import type { Entry, LogPosition, Message, Persist, Raft, Ready, Status } from "../../../src/raft/index.ts";
+import { Bounds } from "./bounds.ts";
+import { ConfigurationRules } from "./configuration-rules.ts";
+import { checkDurable } from "./durability.ts";
+import type { Figures } from "./figures.ts";
+import { History } from "./history.ts";
+import type { Host } from "./host.ts";
+import { Logs } from "./logs.ts";
+import type { Knobs } from "./scenario.ts";
+import type { Command, SimEntry } from "./state-machine.ts";
+import { Violation } from "./violation.ts";
+
+export class Checks {
+  readonly rules: ConfigurationRules;
+  readonly #history: History;
+  readonly #logs: Logs;
+  readonly #bounds: Bounds;
+
+  constructor(hosts: readonly Host[], knobs: Knobs, figures: Figures, effectsOnly: boolean) {
+    this.rules = new ConfigurationRules(() => this.history, effectsOnly);
+    this.#history = new History(hosts, knobs, figures, this.rules);
+    this.#logs = new Logs(this.#history);
+    this.#bounds = new Bounds(knobs);
+  }
+
+  /** All committed entries: entry `index` is at `index - 1`. */
+  get history(): readonly SimEntry[] {
+    return this.#history.entries;
+  }
+
+  /** A batch was taken. */
+  batch(host: Host, ready: Ready<Command>): void {
+    this.#bounds.batch(host, ready);
+  }
+
+  /** Called before `persist` is written. */
+  writing(host: Host, raft: Raft<Command>, persist: Persist<Command>): void {
+    const { snapshot, entries } = persist;
+    if (snapshot !== undefined) this.rules.installed(host, snapshot);
+    this.#logs.writing(host, raft, persist);
+    if (entries.length > 0) this.rules.writing(host, raft.status, entries);
+  }
+
+  /** The replica has restarted. */
+  restarted(host: Host): void {
+    this.#logs.restarted(host);
+    this.rules.restarted(host);
+    this.#history.demandDigest(host);
+  }
+
+  inOrder(host: Host, { index }: Entry<Command>, applied: number): void {
+    if (index > applied) return;
+    const detail = `${host.id}: ${index} after ${applied}`;
+    throw new Violation("every entry is applied once and in order", detail, [host.id]);
+  }
+
+  /** The replica has applied the committed entries of a batch, and may answer clients. */
+  delivered(host: Host, ready: Ready<Command>): void {
+    this.#history.delivered(host, ready);
+  }
+
+  /** A message is sent. `exact`: the disk is in the state in which the message was composed. */
+  sending(host: Host, message: Message<Command>, exact: boolean): void {
+    switch (message.type) {
+      case "vote-response":
+        if (message.granted) this.#logs.votes(message.from, message.term, message.to);
+        break;
+      case "vote-request":
+        this.#logs.votes(message.from, message.term, message.from);
+        this.rules.campaigns(host);
+        break;
+      case "append-request":
+        this.#bounds.sending(host, message);
+        this.#history.leads(host, message.term);
+        break;
+      case "heartbeat":
+      case "timeout-now":
+        this.#history.leads(host, message.term);
+        break;
+    }
+    checkDurable(host, message, exact);
+  }
+
+  /** A client has received the position of its command. */
+  appended(position: LogPosition, operation: number): void {
+    this.#history.appended(position, operation);
+  }
+
+  decidedAt(operation: number): number | undefined {
+    return this.#history.decidedAt(operation);
+  }
+
+  /** A number that orders all events that clients see. */
+  nextInstant(): number {
+    return this.#history.nextInstant();
+  }
+
+  bounded(host: Host, status: Status): void {
+    this.#bounds.observed(host, status);
+  }
+
+  /** The status of a replica, once the writes before it are durable. */
+  observed(host: Host, status: Status): void {
+    if (status.role === "leader") this.#history.leads(host, status.term);
+    this.rules.observed(host, status);
+  }
+}

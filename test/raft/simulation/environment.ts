@@ -1,0 +1,27 @@
+/** The environment that all processes of a simulation share. */
+import type { Message } from "../../../src/raft/index.ts";
+import type { Checks } from "./checks.ts";
+import type { Figures } from "./figures.ts";
+import type { Host } from "./host.ts";
+import type { Random } from "./random.ts";
+import type { FaultRates, Knobs } from "./scenario.ts";
+import type { Schedule } from "./schedule.ts";
+import type { Command } from "./state-machine.ts";
+import type { Transcript } from "./transcript.ts";
+
+export interface Environment {
+  readonly knobs: Knobs;
+  readonly schedule: Schedule;
+  /** The seed of all random streams of the environment. */
+  readonly randomSeed: number;
+  randomFor(name: string): Random;
+  readonly checks: Checks;
+  readonly transcript: Transcript;
+  readonly figures: Figures;
+  readonly faultRates: FaultRates;
+  transmit(from: Host, message: Message<Command>, delay: number): void;
+  /** A replica was elected. */
+  elected(host: Host): void;
+  /** A process without a founding starts to ask the others. */
+  discoverPeers(host: Host): void;
+}

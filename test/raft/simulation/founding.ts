@@ -1,0 +1,140 @@
+/**
+ * Bootstrap of the group, with the same network faults and crashes as everything else. The decisions are those
+ * of `src/replica/bootstrap.ts`; the messages around them are simulated.
+ */
+import { bootstrapStep, type Founding, type Introduction } from "../../../src/replica/bootstrap.ts";
+import { Disk } from "./disk.ts";
+import type { Environment } from "./environment.ts";
+import type { Host } from "./host.ts";
+import type { Network } from "./network.ts";
+import { Violation } from "./violation.ts";
+
+const CLUSTER = "simulation";
+const TIMEOUT_MS = 80;
+
+export class Foundings {
+  readonly #environment: Environment;
+  readonly #network: Network;
+  readonly #founders: readonly Host[];
+  readonly #made: Founding[] = [];
+  /** Processes that are already asking, by id and life. */
+  readonly #discovering = new Set<string>();
+
+  constructor(environment: Environment, network: Network, founders: readonly Host[]) {
+    this.#environment = environment;
+    this.#network = network;
+    this.#founders = founders;
+  }
+
+  get made(): number {
+    return this.#made.length;
+  }
+
+  /** The founding that a majority of its members has stored; `undefined` if there is none yet. */
+  get founded(): Founding | undefined {
+    const established = this.#made.filter(({ founding_id, members }) => {
+      const holders = members.filter(({ name, incarnation }) =>
+        this.#founders.some(
+          (host) =>
+            host.name === name &&
+            String(host.incarnation) === incarnation &&
+            host.founding?.founding_id === founding_id,
+        ),
+      );
+      return 2 * holders.length > members.length;
+    });
+    if (established.length > 1) throw new Violation("a group is founded once", JSON.stringify(established));
+    return established[0];
+  }
+
+  /** A process without a founding asks the others, again and again. */
+  discoverPeers(host: Host): void {
+    const { life } = host;
+    if (!host.running || host.stage !== "blank") return;
+    const answers = new Map<string, Introduction>();
+    const others = this.#founders.filter((other) => other !== host);
+    for (const other of others) {
+      this.#network.carry(host, other, () => {
+        if (!other.running) return;
+        const introduction = introductionOf(other);
+        this.#network.carry(other, host, () => answers.set(other.name, introduction));
+        if (other.founding === undefined) this.discoverPeersOnce(other);
+        else if (introduction.founding !== undefined) this.#inform(other, host, introduction.founding);
+      });
+    }
+    this.#environment.schedule.after(TIMEOUT_MS, () => {
+      if (host.life !== life || !host.running || host.stage !== "blank") return;
+      this.#consider(host, [...answers.values()]);
+      if (host.stage === "blank") this.discoverPeers(host);
+    });
+  }
+
+  /** A question makes a process without a founding ask too, unless it already does. */
+  discoverPeersOnce(host: Host): void {
+    if (
+      host.stage === "blank" &&
+      this.#founders.includes(host) &&
+      !this.#discovering.has(`${host.id} ${host.life}`)
+    ) {
+      this.#discovering.add(`${host.id} ${host.life}`);
+      this.discoverPeers(host);
+    }
+  }
+
+  #inform(from: Host, to: Host, founding: Founding): void {
+    this.#network.carry(from, to, () => {
+      if (!to.running || to.stage !== "blank") return;
+      this.#consider(to, [{ v: 1, name: "", incarnation: "", founding }]);
+    });
+  }
+
+  #consider(host: Host, answers: readonly Introduction[]): void {
+    const self = { name: host.name, incarnation: String(host.incarnation), cluster_id: CLUSTER };
+    const names = this.#founders.map(({ name }) => name);
+    const decision = bootstrapStep(self, names, answers);
+    host.note(30, () => `${host.id}: bootstrap says ${decision.type}`);
+    switch (decision.type) {
+      case "wait":
+        break;
+      case "lost":
+        host.stage = "lost";
+        this.#environment.figures.lost += 1;
+        break;
+      case "adopt":
+        this.#hold(host, decision.founding);
+        break;
+      case "found": {
+        const founding: Founding = {
+          v: 1,
+          cluster_id: CLUSTER,
+          founding_id: `founding-${this.#made.length + 1}`,
+          members: decision.members,
+        };
+        this.#made.push(founding);
+        this.#environment.figures.foundings += 1;
+        this.#hold(host, founding);
+        for (const other of this.#founders) if (other !== host) this.#inform(host, other, founding);
+        break;
+      }
+    }
+  }
+
+  /** Stores a founding before the replica uses it. Storing takes no time here. */
+  #hold(host: Host, founding: Founding): void {
+    const voters = founding.members.map(({ name, incarnation }) => `${name}.${incarnation}`);
+    host.founding = founding;
+    host.stage = "member";
+    host.disk = new Disk({ type: "stable", voters, learners: [] });
+    host.note(31, () => `${host.id} holds ${founding.founding_id}`);
+    host.join();
+  }
+}
+
+function introductionOf(host: Host): Introduction {
+  return {
+    v: 1,
+    name: host.name,
+    incarnation: String(host.incarnation),
+    ...(host.founding !== undefined && { founding: host.founding }),
+  };
+}

@@ -1,0 +1,112 @@
+/** All incidents together. `SEED` chooses their order and their victims; the timing of real processes is not repeatable. */
+import { expect, test } from "vitest";
+import { leaderOf, ready, startCluster } from "../cluster/harness.ts";
+import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
+import { Random } from "../raft/simulation/random.ts";
+import { type Machine, PROVE, startFleet, until } from "./fleet.ts";
+
+const SEED = Number(process.env.SEED ?? 1);
+const TASKS_PER_INCIDENT = 20;
+const SECRET = "marked-secret";
+/** Stays between proofs, and is in the middle of one for as long as `finish` is missing. */
+const PROGRAM = `while read -r input; do
+  grep -q ${SECRET} "$input" || exit 65
+  echo $$ >> "$HOME/starts"
+  until [ -e "$HOME/finish" ]; do sleep 0.05; done
+  ${PROVE}
+done`;
+
+test(`three pools prove 200 tasks through cut links, restarts, kills, bucket errors and failovers (seed ${SEED})`, {
+  timeout: 300_000,
+}, async (context) => {
+  const random = new Random(SEED);
+  const cluster = await startCluster({ variables: { LEASE_MS: "1500" } }, ZKVM_WORKER);
+  context.onTestFinished(() => cluster.stop());
+  await ready(cluster);
+  const fleet = await startFleet({ url: cluster.url }, context);
+  const { client, bucket, circuit } = fleet;
+  const machineWith = (env: NodeJS.ProcessEnv) =>
+    fleet.machine(PROGRAM, { env, command: { job: "{input}", slots: 2 } });
+  const machines = await Promise.all([machineWith({ WORKER_ID: "fixed" }), machineWith({}), machineWith({})]);
+  for (const machine of machines) machine.start();
+  const spooled: (readonly [Machine, string])[] = [];
+  const finishAll = () => {
+    for (const machine of machines) machine.finish();
+  };
+
+  /** Each begins while all machines are proving. */
+  const incidents: readonly ((victim: Machine, tasks: readonly string[]) => Promise<void>)[] = [
+    async function cutLink({ link }, tasks) {
+      link.cut(random.pick([0, 403, 429, 502]) || undefined);
+      const lost = async () =>
+        (await client.tasks.list({ circuit, limit: tasks.length })).items.some(({ losses }) => losses > 0);
+      await until("a lease is lost", lost);
+      link.mend();
+    },
+    async function restart(victim) {
+      await victim.stop(random.pick(["SIGTERM", "SIGKILL"] as const));
+      victim.start();
+    },
+    async function killWithProof(victim) {
+      victim.link.cut();
+      victim.finish();
+      await until("a proof is in the spool", () => victim.spooled.length > 0);
+      await victim.stop("SIGKILL");
+      for (const task_id of victim.spooled) spooled.push([victim, task_id]);
+      victim.link.mend();
+      victim.start();
+    },
+    async function bucketErrors() {
+      const statuses = Array.from({ length: 12 }, () => random.pick([408, 429, 500, 503]));
+      bucket.cuts.push(0, 5, 9);
+      // Most files are prefetched by now. If one download got all errors, its pauses would add up to more than a minute.
+      const refused: string[] = [];
+      bucket.answer = (path, response) => {
+        if (statuses.length === 0 || refused.filter((one) => one === path).length === 3) return false;
+        refused.push(path);
+        return Boolean(response.writeHead(statuses.pop() ?? 0).end());
+      };
+    },
+    async function failover(_, tasks) {
+      const leader = await leaderOf(cluster);
+      finishAll();
+      await cluster.fault(leader, "stop");
+      await fleet.ended(tasks.at(-1) ?? "");
+      await cluster.fault(leader, "start");
+    },
+  ];
+
+  const all: string[] = [];
+  const order = [...incidents, ...incidents].map((incident) => ({ incident, place: random.next() }));
+  for (const { incident } of order.sort((a, b) => a.place - b.place)) {
+    for (const machine of machines) machine.reset();
+    const inputs = Array.from({ length: TASKS_PER_INCIDENT }, (_, index) =>
+      fleet.file(`${SECRET}-${all.length + index}`),
+    );
+    const tasks = await Promise.all(inputs.map((input) => fleet.submit({ input, max_attempts: 1 })));
+    all.push(...tasks);
+    for (const machine of machines) await machine.proves();
+    await incident(random.pick(machines), tasks);
+    finishAll();
+    for (const task_id of tasks)
+      expect(await fleet.ended(task_id), incident.name).toMatchObject({ status: "completed" });
+  }
+
+  expect(new Set(all).size).toBe(200);
+  for (const task_id of all)
+    expect((await fleet.outcomes(task_id)).filter((one) => one === "completed")).toHaveLength(1);
+  expect(spooled.length).toBeGreaterThanOrEqual(2);
+  for (const [machine, task_id] of spooled) {
+    await until("the spooled proof has its answer", () =>
+      RegExp(`(completed|not accepted) task_id=${task_id} .*spooled=yes`).test(machine.log),
+    );
+  }
+  for (const machine of machines) {
+    await until(
+      "spool and inputs are gone",
+      () => machine.spooled.length + machine.filesWith(`${SECRET}-`).length === 0,
+    );
+    expect(machine.runs).toBe(true);
+    expect(machine.log).not.toContain(SECRET);
+  }
+});

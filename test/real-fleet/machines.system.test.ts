@@ -1,0 +1,412 @@
+/** What a pool does when its machine, its bucket or its cluster is in trouble, and how it keeps its provers busy. */
+import { randomUUID } from "node:crypto";
+import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { workerTable } from "../../cli/cluster/worker-table.ts";
+import { createClient } from "../../src/client/index.ts";
+import { systemCapabilities } from "../../src/proofs/systems/index.ts";
+import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
+import { runPool } from "../../worker-sim/pool/library.ts";
+import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
+import { troika } from "../cli/in-process.ts";
+import { type Cluster, eventually, ownCluster, ready, startCluster } from "../cluster/harness.ts";
+import { preimageBytes, registerPreimage, verifying_key } from "../worker-sim/registered.ts";
+import { startLink } from "./link.ts";
+import { openWorkshop, type RunningPool, resident, script, type Workshop } from "./workshop.ts";
+
+const variables = { LEASE_MS: "3000" };
+const UNHARMED = { status: "completed", attempts_spent: 0 };
+/** Each result differs, because the cluster needs no upload of bytes that it has. */
+const PROVE = 'echo $TROIKA_TASK_ID > "$0"';
+/** Proves until there is a file with the name of the task. */
+const PROVE_SLOWLY = `echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/$TROIKA_TASK_ID ]; do sleep 0.1; done; ${PROVE}`;
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await startCluster({ variables });
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+const until = <Value>(what: string, condition: () => Value | Promise<Value>) =>
+  eventually(what, async () => condition());
+const logs = ({ log }: RunningPool, text: string) =>
+  until(`the pool logs "${text}"`, () => log.some((line) => line.includes(text)));
+const begins = (pool: RunningPool, task_id: string) =>
+  until(`the proof of ${task_id} has begun`, () => pool.lines("starts").includes(task_id));
+
+async function open(context: TestContext, url = cluster.url): Promise<Workshop & { readonly name: string }> {
+  const shop = await openWorkshop(url);
+  context.onTestFinished(shop.close);
+  const pools: RunningPool[] = [];
+  context.onTestFailed(() => console.log(pools.flatMap(({ log }) => log.slice(-40)).join("\n")));
+  const pool: Workshop["pool"] = async (...settings) => {
+    const started = await shop.pool(...settings);
+    pools.push(started);
+    return started;
+  };
+  return { ...shop, pool, name: await shop.circuit() };
+}
+
+function directoryFor(context: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "troika machines "));
+  context.onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+/** What `troika workers` shows of a pool. */
+async function shown({ client }: Workshop, pool: RunningPool): Promise<string> {
+  const { items } = await client.workers.list();
+  return workerTable(items.filter(({ worker_id }) => worker_id.startsWith(pool.worker_id)));
+}
+
+const shows = ({ client }: Workshop, task_id: string, text: string) =>
+  until(`the task shows "${text}"`, async () =>
+    JSON.stringify(await client.tasks.get(task_id)).includes(text),
+  );
+
+describe.concurrent("a machine that knows that it cannot work takes no work", () => {
+  test.for(["AllocError", "malloc failed", "no CUDA-capable device is detected"])(
+    "stderr with %j spends no attempt",
+    async (stderr, context) => {
+      const shop = await open(context);
+      const task_id = await shop.submit(shop.name, { max_attempts: 1 });
+      await shop.pool({
+        [shop.name]: script(`if mkdir ~/once; then echo ${stderr} >&2; exit 101; fi; ${PROVE}`),
+      });
+      expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    },
+  );
+
+  test("a circuit that needs 2.4 times MEMORY_GB is not announced", async (context) => {
+    const shop = await open(context);
+    const { artifacts, signals } = registerPreimage(shop.bucket, "large");
+    const body = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
+    expect((await cluster.json("/api/v1/circuits/large", { method: "PUT", body })).status).toBe(201);
+    const task_id = await shop.submit("large", { input: { preimage: ["1", "2"] } });
+    const MEMORY_GB = ((await preimageBytes()) / 2.4e9).toFixed(9);
+    const pool = await shop.pool({}, { env: { CIRCUITS: "large", MEMORY_GB } });
+    await until("the reason is shown", async () => /large: .*MEMORY_GB/.test(await shown(shop, pool)));
+    expect((await shop.client.workers.get(pool.worker_id)).circuits).toEqual([]);
+    expect((await shop.client.tasks.attempts(task_id)).items).toEqual([]);
+  });
+
+  test("a program that cannot be started gets no task until it is repaired", async (context) => {
+    const shop = await open(context);
+    const program = join(directoryFor(context), "prove");
+    writeFileSync(program, '#!/bin/sh\necho result > "$1"\n');
+    const task_id = await shop.submit(shop.name);
+    const pool = await shop.pool({ [shop.name]: { run: [program, "{output}"] } });
+    await until("the reason is shown", async () => (await shown(shop, pool)).includes("chmod +x"));
+    chmodSync(program, 0o755);
+    expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    expect((await shop.client.tasks.attempts(task_id)).items).toHaveLength(1);
+    expect(await shown(shop, pool)).not.toContain("chmod");
+  });
+
+  test("a disk that breaks costs one try, and the machine comes back with it", async (context) => {
+    const shop = await open(context);
+    const ARTIFACTS_DIR = join(directoryFor(context), "cache");
+    const pool = await shop.pool({ [shop.name]: script(PROVE) }, { env: { ARTIFACTS_DIR, PREFETCH: "0" } });
+    await logs(pool, "registered");
+    rmSync(ARTIFACTS_DIR, { recursive: true, force: true });
+    writeFileSync(ARTIFACTS_DIR, "");
+    const tasks = await Promise.all([1, 2, 3].map(() => shop.submit(shop.name, { max_attempts: 1 })));
+    await until("the reason is shown", async () => (await shown(shop, pool)).includes("isn't writable"));
+    rmSync(ARTIFACTS_DIR);
+    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    expect(pool.log.filter((line) => line.startsWith("failed"))).toHaveLength(1);
+  });
+
+  test.for([
+    { exit: 71, errors: 1 },
+    { exit: 1, errors: 3 },
+  ])(
+    "a program that answers exit $exit from its third proof on is restarted",
+    async ({ exit, errors }, context) => {
+      const shop = await open(context);
+      const answer = `n=$((n + 1)); if [ $n -gt 2 ]; then echo '{"error":"broken","exit":${exit}}'; else echo result > "$output"; echo {}; fi`;
+      const tasks = await Promise.all([1, 2, 3, 4].map(() => shop.submit(shop.name, { max_attempts: 4 })));
+      const pool = await shop.pool({ [shop.name]: resident("echo >> ~/loads", answer) });
+      for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
+      expect(pool.log.filter((line) => line.startsWith("failed"))).toHaveLength(errors);
+      expect(pool.lines("loads")).toHaveLength(2);
+    },
+  );
+
+  test("an input that is larger than ARTIFACTS_GB is proved", async (context) => {
+    const shop = await open(context);
+    const task_id = await shop.submit(shop.name, { files: { trace: shop.file("x".repeat(21_000)) } });
+    await shop.pool({ [shop.name]: script(PROVE) }, { configuration: { artifacts_gb: 20_000 / 1e9 } });
+    expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+  });
+});
+
+describe.concurrent("a result is kept until the cluster has it, or its task cannot use it", () => {
+  test("a pool that runs through a restore keeps its results and goes on proving", async (context) => {
+    const [lost, founded] = await Promise.all([
+      ownCluster(context, { variables }),
+      ownCluster(context, { variables }),
+    ]);
+    const link = await startLink(lost.url);
+    context.onTestFinished(link.close);
+    const shop = await open(context, lost.url);
+    const backup = join(directoryFor(context), "backup.jsonl");
+    const [finished, running] = [await shop.submit(shop.name), await shop.submit(shop.name)];
+    // The backup has this task, but not its lease.
+    const later = await shop.submit(shop.name, { delay_ms: 3_600_000 });
+    const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY, { slots: 3 }) }, { url: link.url });
+    for (const task_id of [finished, running]) await begins(pool, task_id);
+    await troika("export", backup, "--url", lost.url);
+    await shop.client.tasks.retry(later);
+    await begins(pool, later);
+
+    link.target = founded.url;
+    link.cut();
+    link.mend();
+    const restored = createClient({ url: founded.url });
+    await until(
+      "the pool is at the empty cluster",
+      async () => (await restored.workers.list()).items.length > 0,
+    );
+    for (const task_id of [finished, later]) pool.touch(task_id);
+    await until(
+      "both results are refused",
+      () => pool.log.filter((line) => line.startsWith("proof ")).length === 2,
+    );
+    await troika("import", backup, "--url", founded.url);
+    await restored.tasks.retry(later);
+    pool.touch(running);
+    for (const task_id of [finished, running, later])
+      expect(await restored.tasks.wait(task_id, { timeout_ms: 30_000 })).toMatchObject(UNHARMED);
+    expect(pool.lines("starts")).toHaveLength(3);
+    await until("the spool is empty", () => readdirSync(join(pool.home, "cache/spool")).length === 0);
+  });
+
+  test("the proof of a task that was cancelled and deleted is stopped", async (context) => {
+    const shop = await open(context);
+    const task_id = await shop.submit(shop.name);
+    const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
+    await begins(pool, task_id);
+    // Only a heartbeat tells the pool which cluster it works for. Without that, it takes an unknown lease for the sign of a restore.
+    await until(
+      "a heartbeat has listed the lease",
+      async () => (await shop.client.tasks.get(task_id)).status === "in_progress",
+    );
+    await shop.client.tasks.cancel(task_id);
+    await shop.client.tasks.delete(task_id);
+    await logs(pool, "told to stop");
+  });
+
+  test("results that the store refuses block no slot, show the reason, and end with a cancellation", async (context) => {
+    const shop = await open(context);
+    let refuses = true;
+    const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
+    const pool = await shop.pool(
+      { [shop.name]: script(PROVE) },
+      {
+        fetch: async (url, init) =>
+          refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init),
+      },
+    );
+    const [cancelled = "", ...others] = await Promise.all([1, 2, 3, 4].map(() => shop.submit(shop.name)));
+    for (const task_id of [cancelled, ...others]) await shows(shop, task_id, refusal.detail);
+    const spooled = () =>
+      readdirSync(join(pool.home, "cache/spool")).filter((name) => name.endsWith(".output"));
+    expect(spooled()).toHaveLength(4);
+    await shop.client.tasks.cancel(cancelled);
+    await until("one result is deleted", () => spooled().length === 3);
+    refuses = false;
+    for (const task_id of others) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+  });
+
+  test("a cancellation also ends the delivery of a refused result that an earlier pool has left", async (context) => {
+    const shop = await open(context);
+    const { client, name } = shop;
+    const [cancelled, wanted] = [await shop.submit(name), await shop.submit(name)];
+    const worker = { worker_id: `gone-${name}`, boot_id: "1" };
+    await client.workers.register({
+      ...worker,
+      circuits: [{ name, vk_hash: (await client.circuits.get(name)).vk_hash }],
+      max_concurrent_tasks: 2,
+      capabilities: [...systemCapabilities, "files"],
+    });
+    const directory = directoryFor(context);
+    const spool = openSpool(join(directory, "spool"), [cluster.url], () => {});
+    for (const { task_id, lease_id } of await client.workers.pull(worker.worker_id, {
+      boot_id: "1",
+      max: 2,
+    })) {
+      const output = join(directory, task_id);
+      writeFileSync(output, task_id);
+      await spool.put({ ...worker, task_id, lease_id, proof: {}, public_inputs: [], duration_ms: 1, output });
+    }
+    await client.tasks.cancel(cancelled);
+    let refuses = true;
+    const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
+    const refusing: typeof fetch = async (url, init) =>
+      refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init);
+    const sender = {
+      client: createClient({ url: cluster.url, fetch: refusing }),
+      log() {},
+      signal: context.signal,
+    };
+    const delivered = deliverSpool(sender, spool);
+    await until("one result is deleted", () => readdirSync(join(directory, "spool")).length === 2);
+    refuses = false;
+    await delivered;
+    expect(await shop.ended(wanted)).toMatchObject(UNHARMED);
+  });
+
+  test("a pool takes tasks while the store refuses a result of an earlier pool, and does not prove that one again", async (context) => {
+    const shop = await open(context);
+    const { client, name } = shop;
+    const task_id = await shop.submit(name);
+    const worker = { worker_id: `gone-${name}`, boot_id: "1" };
+    await client.workers.register({
+      ...worker,
+      circuits: [await client.circuits.get(name)],
+      max_concurrent_tasks: 1,
+      capabilities: [...systemCapabilities, "files"],
+    });
+    const [{ lease_id = "" } = {}] = await client.workers.pull(worker.worker_id, { boot_id: "1" });
+    await client.workers.remove(worker.worker_id);
+    const directory = directoryFor(context);
+    const [output, SPOOL_DIR] = [join(directory, "result"), join(directory, "spool")];
+    writeFileSync(output, task_id);
+    const result = { ...worker, task_id, lease_id, proof: {}, public_inputs: [], duration_ms: 1, output };
+    await openSpool(SPOOL_DIR, [cluster.url], () => {}).put(result);
+    let refuses = true;
+    const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
+    const refusing: typeof fetch = async (url, init) =>
+      refuses && init?.method === "PUT" ? Response.json(refusal, { status: 503 }) : fetch(url, init);
+    const pool = await shop.pool({ [name]: script(PROVE) }, { env: { SPOOL_DIR }, fetch: refusing });
+    await shows(shop, task_id, "The result of an earlier attempt");
+    const others = [await shop.submit(name), await shop.submit(name)];
+    const proved = () => pool.log.filter((line) => line.startsWith("proved "));
+    await until("the other tasks are proved", () => proved().length === 2);
+    refuses = false;
+    for (const other of others) expect(await shop.ended(other)).toMatchObject(UNHARMED);
+    expect(await shop.ended(task_id)).toMatchObject({
+      status: "completed",
+      proof: { bytes: task_id.length },
+    });
+    expect(proved().join()).not.toContain(task_id);
+    await until("the spool is empty", () => readdirSync(SPOOL_DIR).length === 0);
+  });
+
+  test("a result of 0 bytes is no proof, unless the entry allows it", async (context) => {
+    const shop = await open(context);
+    const allowed = await shop.circuit();
+    const tasks = [await shop.submit(shop.name, { max_attempts: 1 }), await shop.submit(allowed)];
+    await shop.pool({ [shop.name]: script(': > "$0"') });
+    const refused = await shop.ended(tasks[0] ?? "");
+    expect(refused).toMatchObject({
+      status: "failed",
+      error: expect.stringMatching(/^no-proof: .*empty_output/),
+    });
+    await shop.pool({ [allowed]: script(': > "$0"', { empty_output: true }) });
+    expect(await shop.ended(tasks[1] ?? "")).toMatchObject(UNHARMED);
+  });
+});
+
+describe.concurrent("transfers hold no slot", () => {
+  test("the next input arrives during a proof, and its task waits beyond its time limit without harm", async (context) => {
+    const shop = await open(context);
+    const first = await shop.submit(shop.name);
+    const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
+    await begins(pool, first);
+    const max_runtime_ms = 4_000;
+    const next = await shop.submit(shop.name, {
+      files: { trace: shop.file() },
+      max_runtime_ms,
+      max_attempts: 1,
+    });
+    await until("the input is fetched", () => shop.bucket.requests.length === 1);
+    const over_at = Date.now() + max_runtime_ms + 1_500;
+    await until("the time limit has passed", () => Date.now() > over_at);
+    expect(pool.lines("starts")).toEqual([first]);
+    for (const task_id of [next, first]) pool.touch(task_id);
+    expect(await shop.ended(next)).toMatchObject(UNHARMED);
+    expect(shop.bucket.requests).toHaveLength(1);
+  });
+
+  test("a function gets its next input during a proof, too", async (context) => {
+    const shop = await open(context);
+    const tasks = await Promise.all(
+      [1, 2].map(() => shop.submit(shop.name, { files: { trace: shop.file() } })),
+    );
+    const over = new AbortController();
+    let proving = 0;
+    const running = runPool({
+      url: cluster.url,
+      artifacts_dir: directoryFor(context),
+      signal: over.signal,
+      log() {},
+      circuits: {
+        async [shop.name]({ output = "" }) {
+          proving++;
+          await until("both inputs are fetched", () => shop.bucket.requests.length === 2);
+          writeFileSync(output, "x".repeat(proving--));
+        },
+      },
+    });
+    context.onTestFinished(() => {
+      over.abort();
+      return running;
+    });
+    for (const task_id of tasks)
+      expect(await shop.ended(task_id)).toMatchObject({ ...UNHARMED, proof: { bytes: 1 } });
+  });
+
+  test("a prefetched task does not start after its circuit is paused, and goes to a worker that is idle", async (context) => {
+    const shop = await open(context);
+    const first = await shop.submit(shop.name);
+    const busy = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
+    await begins(busy, first);
+    const next = await shop.submit(shop.name);
+    await logs(busy, `assigned {"task_id":"${next}"`);
+    await shop.client.circuits.pause(shop.name);
+    await logs(busy, `told to stop {"task_id":"${next}"`);
+    await shop.client.circuits.resume(shop.name);
+    await until(
+      "it is prefetched again",
+      () => busy.log.filter((line) => line.startsWith("assigned")).length === 3,
+    );
+    await shop.pool({ [shop.name]: script(PROVE) });
+    expect(await shop.ended(next)).toMatchObject(UNHARMED);
+    expect(busy.lines("starts")).toEqual([first]);
+  });
+
+  test("inputs on a dead host hold no slot while they are retried", async (context) => {
+    const shop = await open(context);
+    const gone = await startLink(cluster.url);
+    gone.close();
+    const dead = await Promise.all(
+      [1, 2, 3].map((n) =>
+        shop.submit(shop.name, { files: { trace: { ...shop.file(), url: `${gone.url}/${n}` } } }),
+      ),
+    );
+    const good = await shop.submit(shop.name);
+    await shop.pool({ [shop.name]: script(PROVE) });
+    expect(await shop.client.tasks.wait(good, { timeout_ms: 30_000 })).toMatchObject(UNHARMED);
+    for (const task_id of dead) await shows(shop, task_id, "the connection failed");
+  });
+
+  test("two circuits on one GPU never overlap, and each key is loaded once", async (context) => {
+    const shop = await open(context);
+    const names = [shop.name, await shop.circuit()];
+    const gpus = [`GPU-${randomUUID()}`];
+    const prove = 'echo begin >> ~/gpu; sleep 0.05; echo end >> ~/gpu; echo result > "$output"; echo {}';
+    const entry = resident("echo >> ~/loads; sleep 2", prove, { gpus });
+    const pool = await shop.pool(Object.fromEntries(names.map((name) => [name, entry])));
+    await logs(pool, `"circuits":"${names.toSorted().join()}"`);
+    const tasks = await Promise.all(Array.from({ length: 12 }, (_, n) => shop.submit(names[n % 2] ?? "")));
+    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+    expect(pool.lines("gpu")).toEqual(tasks.flatMap(() => ["begin", "end"]));
+    expect(pool.lines("loads")).toHaveLength(2);
+    expect(await shown(shop, pool)).toContain(`on GPU ${gpus[0]}`);
+  });
+});

@@ -1,0 +1,213 @@
+/** GPUs, paths, downloads and provers files as they are on real machines, with real pools and a real cluster. */
+import { spawnSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, type TestContext, test } from "vitest";
+import { createClient } from "../../src/client/index.ts";
+import { type ProofRequest, runPool } from "../../worker-sim/pool/library.ts";
+import { openSpool } from "../../worker-sim/pool/delivery/spool.ts";
+import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
+import { until } from "./fleet.ts";
+import { openWorkshop, resident, script } from "./workshop.ts";
+
+const UNHARMED = { status: "completed", attempts_spent: 0 };
+const has_python = spawnSync("python3", ["--version"]).status === 0;
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await startCluster();
+  await ready(cluster);
+});
+afterAll(() => cluster.stop());
+
+async function open(context: TestContext, url = cluster.url) {
+  const shop = await openWorkshop(url);
+  context.onTestFinished(shop.close);
+  return { ...shop, name: await shop.circuit() };
+}
+
+describe.runIf(process.platform === "linux").concurrent("on a real machine", () => {
+  test("a task says which GPU it waits for, and gets it when the other pool's program is idle", async (context) => {
+    const shop = await open(context);
+    const [other, gpus] = [await shop.circuit(), [`GPU-${randomUUID()}`]];
+    const slow = 'echo >> ~/begun; until [ -e ~/finish ]; do sleep 0.05; done; echo a > "$output"; echo {}';
+    const first = await shop.pool({ [other]: resident(":", slow, { gpus }) });
+    await shop.submit(other);
+    await until("the first pool proves", () => first.lines("begun").length > 0);
+    await shop.pool({ [shop.name]: script('echo b > "$0"', { gpus }) });
+    const task_id = await shop.submit(shop.name);
+    await until("the task names the GPU", async () =>
+      JSON.stringify(await shop.client.tasks.get(task_id)).includes(`waiting for GPU ${gpus[0]}`),
+    );
+    first.touch("finish");
+    expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
+  });
+
+  test("a pool warns of GPUs that it was not given, and proves on the visible ones", async (context) => {
+    const shop = await open(context);
+    const given = [`GPU-${randomUUID()}`, `GPU-${randomUUID()}`];
+    const env = { CUDA_VISIBLE_DEVICES: given.join() };
+    const warnings = ({ log }: { log: readonly string[] }) =>
+      log.filter((line) => line.includes("CUDA_VISIBLE"));
+    const listed = await shop.pool({ [await shop.circuit()]: script(":", { gpus: [0, 1] }) }, { env });
+    expect(warnings(listed)).toEqual([expect.stringContaining(`CUDA_VISIBLE_DEVICES=${given}`)]);
+    const both = "echo $CUDA_VISIBLE_DEVICES >> ~/gpus; until [ $(wc -l < ~/gpus) = 2 ]; do sleep 0.05; done";
+    const pool = await shop.pool(
+      { [shop.name]: script(`${both}; echo a > "$0"`, { gpus: "visible" }) },
+      { env },
+    );
+    await Promise.all([1, 2].map(async () => shop.ended(await shop.submit(shop.name))));
+    expect([pool.lines("gpus").toSorted(), warnings(pool)]).toEqual([given.toSorted(), []]);
+  });
+
+  test.skipIf(!has_python)(
+    "Python's multiprocessing works, and its temporary files go with the attempt",
+    async (context) => {
+      const shop = await open(context);
+      const program = [
+        "import multiprocessing, os, sys, tempfile",
+        "with multiprocessing.Manager() as manager: shared = manager.list([1])[0]",
+        "left = tempfile.mkstemp()[1]",
+        'print(left, os.path.realpath(left), sep="\\n", file=open(os.environ["HOME"] + "/left", "w"))',
+        'print(shared, file=open(sys.argv[1], "w"))',
+      ].join("\n");
+      const pool = await shop.pool({ [shop.name]: { run: ["python3", "-c", program, "{output}"] } });
+      expect(await shop.ended(await shop.submit(shop.name, { max_attempts: 1 }))).toMatchObject(UNHARMED);
+      const [seen = "", real = ""] = pool.lines("left");
+      expect(real).toContain(pool.home);
+      expect([dirname(dirname(seen)), real].filter(existsSync)).toEqual([]);
+    },
+  );
+
+  test.for([
+    ["once", [1], "completed"],
+    ["twice in different bits", [1, 2], "completed"],
+    ["twice in the same bit", [1, 1], "failed"],
+  ] as const)("a download from the store is damaged %s", async ([, bits, status], context) => {
+    const shop = await open(context);
+    const content = `trace ${randomUUID()}`;
+    const trace = await shop.client.files.upload(new Blob([content]));
+    const flips: number[] = [...bits];
+    async function damaging(...request: Parameters<typeof fetch>): Promise<Response> {
+      const response = await fetch(...request);
+      if (!response.url.endsWith(trace.file_id)) return response;
+      const bytes = Buffer.from(await response.arrayBuffer());
+      bytes[0] = (bytes[0] ?? 0) ^ (flips.shift() ?? 0);
+      return new Response(bytes, response);
+    }
+    const entry = {
+      run: ["sh", "-c", 'cat "$0" > "$1"; (cat "$0"; echo) >> ~/seen', "{file:trace}", "{output}"],
+    };
+    const pool = await shop.pool({ [shop.name]: entry }, { fetch: damaging });
+    const task_id = await shop.submit(shop.name, { files: { trace } });
+    const task = await shop.ended(task_id);
+    expect([task.status, flips]).toEqual([status, []]);
+    if (status === "failed") expect(task.error).toMatch(/^input-gone/);
+    else expect([task.attempts_spent, pool.lines("seen")]).toEqual([0, [content]]);
+  });
+
+  test("a misspelt file in one provers file fails no task, and a task without its file fails at once", async (context) => {
+    const shop = await open(context);
+    const entry = (name: string) => ({ run: ["cp", `{file:${name}}`, "{output}"] });
+    const submit = (name: string, more = {}) =>
+      shop.submit(shop.name, { files: { [name]: shop.file() }, ...more });
+    await shop.pool({ [shop.name]: entry("trace") }, { env: { LABELS: "file=right" } });
+    const wrong = await shop.pool({ [shop.name]: entry("traces") });
+    await until("both machines take tasks", async () => {
+      const { items } = await shop.client.workers.list();
+      return items.filter(({ circuits }) => JSON.stringify(circuits).includes(shop.name)).length === 2;
+    });
+    const tasks = await Promise.all(Array.from({ length: 20 }, () => submit("trace")));
+    for (const task_id of tasks) expect(await shop.ended(task_id)).toMatchObject({ status: "completed" });
+    expect(wrong.log.find((line) => line.startsWith("failed"))).toMatch(/file traces, .* has only trace\b/);
+
+    const bad = await shop.ended(await submit("tarce", { requires: { file: "right" } }));
+    expect([bad.status, bad.error]).toEqual([
+      "failed",
+      expect.stringMatching(/^invalid-input: .* has only tarce/),
+    ]);
+  });
+
+  test("a program that ends after every second job costs no attempt", async (context) => {
+    const shop = await open(context);
+    const prove = 'echo $$ > "$output"; echo {}; n=$((n + 1)); [ $n = 1 ] || { read -r _; exit; }';
+    await shop.pool({ [shop.name]: resident("n=0", prove) });
+    for (let task = 0; task < 3; task++)
+      expect(await shop.ended(await shop.submit(shop.name))).toMatchObject(UNHARMED);
+  });
+
+  test("a function that returns before its file is closed has the whole file delivered", async (context) => {
+    const shop = await open(context);
+    const [over, artifacts_dir] = [new AbortController(), mkdtempSync(join(tmpdir(), "troika-library-"))];
+    const events: string[] = [];
+    const log = (message: string) => void events.push(message);
+    async function prove({ output = "" }: ProofRequest): Promise<void> {
+      const file = openSync(output, "w");
+      writeSync(file, "w");
+      setTimeout(() => {
+        writeSync(file, "hole");
+        closeSync(file);
+        events.push("closed");
+      }, 3_000);
+    }
+    const circuits = { [shop.name]: prove };
+    const running = runPool({ url: cluster.url, circuits, artifacts_dir, signal: over.signal, log });
+    context.onTestFinished(async () => {
+      over.abort();
+      await running;
+      rmSync(artifacts_dir, { recursive: true });
+    });
+    const task_id = await shop.submit(shop.name);
+    await shop.ended(task_id);
+    expect((await shop.client.files.result(task_id)).file?.bytes).toBe("whole".length);
+    expect(events.filter((event) => ["closed", "proved"].includes(event))).toEqual(["closed", "proved"]);
+  });
+
+  test("a result that a restore has lost keeps an idle pool until ten minutes after the import", async (context) => {
+    const [backed_up, restored] = [
+      await startCluster({ variables: { REPLICAS: "1" } }),
+      await startCluster({ variables: { REPLICAS: "1" } }),
+    ];
+    await Promise.all([ready(backed_up), ready(restored)]);
+    const SPOOL_DIR = mkdtempSync(join(tmpdir(), "troika-spool-"));
+    context.onTestFinished(async () => {
+      await Promise.all([backed_up.stop(), restored.stop()]);
+      rmSync(SPOOL_DIR, { recursive: true });
+    });
+    const shop = await open(context, restored.url);
+    const task_id = randomUUID();
+    const result = {
+      worker_id: "w",
+      task_id,
+      lease_id: `${task_id}.1.${"0".repeat(16)}`,
+      founding_id: "the old one",
+    };
+    await openSpool(SPOOL_DIR, [restored.url], () => {}).put({
+      ...result,
+      proof: {},
+      public_inputs: [],
+      duration_ms: 1,
+    });
+
+    /** Returns whether a pool stays, if it starts so much later. */
+    async function stays(later_ms: number): Promise<boolean> {
+      async function later(...request: Parameters<typeof fetch>): Promise<Response> {
+        const response = await fetch(...request);
+        if (response.status !== 404) return response;
+        const text = await response.text();
+        const aged = text.replace(/(?<="import_age_ms":)\d+/, (age) => String(Number(age) + later_ms));
+        return new Response(aged, { status: 404, headers: { "content-type": "application/problem+json" } });
+      }
+      const env = { SPOOL_DIR, IDLE_EXIT_MS: "1000" };
+      const { log } = await shop.pool({ [shop.name]: script(":") }, { env, fetch: later });
+      const decision = await until("the pool is idle", () => log.find((line) => line.startsWith("no work")));
+      return String(decision).includes("will keep running");
+    }
+    expect(await stays(3_600_000)).toBe(true);
+    await shop.client.cluster.import(createClient({ url: backed_up.url }).cluster.export());
+    expect([await stays(0), await stays(600_000)]).toEqual([true, false]);
+    expect(readdirSync(SPOOL_DIR)).toHaveLength(1);
+  });
+});

@@ -1,0 +1,140 @@
+/**
+ * Real pools in this process, with external circuits and shell scripts as provers. They start faster than the processes of
+ * fleet.ts, and the cluster has nothing to verify.
+ */
+import { createHash, randomUUID } from "node:crypto";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TaskAnswer } from "../../src/api/tasks.ts";
+import { type Client, createClient } from "../../src/client/index.ts";
+import type { PoolConfiguration } from "../../worker-sim/pool/configuration.ts";
+import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-server.ts";
+
+const HERE = new URL("../../", import.meta.url);
+
+export interface PoolSettings {
+  readonly env?: NodeJS.ProcessEnv;
+  /** For values that the variables do not allow. */
+  readonly configuration?: Partial<PoolConfiguration>;
+  readonly url?: string;
+  readonly fetch?: typeof fetch;
+}
+
+export interface RunningPool {
+  readonly worker_id: string;
+  /** `$HOME` of its commands. */
+  readonly home: string;
+  readonly log: readonly string[];
+  /** The lines that its commands have written to a file in `home`. */
+  lines(name: string): readonly string[];
+  touch(name: string): void;
+}
+
+export interface Workshop {
+  readonly client: Client;
+  readonly bucket: FileServer;
+  /** Registers an external circuit. */
+  circuit(): Promise<string>;
+  /** @param commands the entries of the PROVERS_FILE by circuit */
+  pool(commands: Readonly<Record<string, object>>, settings?: PoolSettings): Promise<RunningPool>;
+  /** Puts a file into the bucket. */
+  file(content?: string): { readonly url: string; readonly sha256: string; readonly bytes: number };
+  submit(circuit: string, body?: object): Promise<string>;
+  ended(task_id: string): Promise<TaskAnswer>;
+  close(): Promise<void>;
+}
+
+/** An entry that runs the script for each proof. `$0` is the path of the result. */
+export function script(text: string, more: object = {}): object {
+  return { run: ["/bin/sh", "-c", text, "{output}"], grace_s: 1, ...more };
+}
+
+/** An entry whose program stays. It runs `load` once, and `prove` for each proof, with the path of the result in `$output`. */
+export function resident(load: string, prove: string, more: object = {}): object {
+  const run = ["/bin/sh", "-c", `${load}; while read -r output; do ${prove}; done`];
+  return { run, job: "{output}", grace_s: 1, ...more };
+}
+
+/** @param checkout whose pool runs */
+export async function openWorkshop(url: string, checkout: URL = HERE): Promise<Workshop> {
+  const load = (path: string) => import(new URL(path, checkout).href);
+  // Up to 0.9.0, the module and its function had different names.
+  const oldPath = "worker-sim/pool/pool-group.ts";
+  const createPool: typeof import("../../worker-sim/pool/pool.ts").createPool = existsSync(
+    new URL(oldPath, checkout),
+  )
+    ? (await load(oldPath)).createPoolGroup
+    : (await load("worker-sim/pool/pool.ts")).createPool;
+  const settings: typeof import("../../worker-sim/pool/configuration.ts") = await load(
+    "worker-sim/pool/configuration.ts",
+  );
+  const metrics: typeof import("../../worker-sim/pool/metrics.ts") = await load("worker-sim/pool/metrics.ts");
+  const clients: typeof import("../../src/client/index.ts") = await load("src/client/index.ts");
+  const client = createClient({ url });
+  const bucket = await startFileServer();
+  const closers: (() => Promise<void>)[] = [];
+  return {
+    client,
+    bucket,
+    async circuit() {
+      const name = `job-${randomUUID().slice(0, 8)}`;
+      await client.circuits.put(name, { system: "external" });
+      return name;
+    },
+    async pool(commands, { env: more, configuration, url: TROIKA_URL = url, fetch } = {}) {
+      const home = mkdtempSync(join(tmpdir(), "troika workshop "));
+      const worker_id = `pool-${randomUUID().slice(0, 8)}`;
+      const env = {
+        PATH: process.env.PATH,
+        HOME: home,
+        TROIKA_URL,
+        WORKER_ID: worker_id,
+        CONCURRENCY: "1",
+        DRAIN_MS: "0",
+        CIRCUITS: Object.keys(commands).join(),
+        ARTIFACTS_DIR: join(home, "cache"),
+        PROVERS_FILE: join(home, "provers.json"),
+        ...more,
+      };
+      writeFileSync(env.PROVERS_FILE, JSON.stringify({ circuits: commands }));
+      const log: string[] = [];
+      const pool = await createPool({
+        configuration: { ...settings.readPoolConfiguration(env), ...configuration },
+        client: clients.createClient({ url: TROIKA_URL, ...(fetch && { fetch }) }),
+        metrics: new metrics.PoolMetrics(),
+        log: (message, fields = {}) => log.push(`${message} ${JSON.stringify(fields)}`),
+        env,
+        read_every_ms: 1_000,
+      });
+      const running = pool.run();
+      closers.push(async () => {
+        pool.drain();
+        await running;
+        rmSync(home, { recursive: true, force: true, maxRetries: 3 });
+      });
+      const path = (name: string) => join(home, name);
+      return {
+        worker_id,
+        home,
+        log,
+        lines: (name) =>
+          existsSync(path(name)) ? readFileSync(path(name), "utf8").split("\n").slice(0, -1) : [],
+        touch: (name) => writeFileSync(path(name), ""),
+      };
+    },
+    file(content = randomUUID()) {
+      const path = `/${randomUUID()}`;
+      bucket.files.set(path, Buffer.from(content));
+      const sha256 = createHash("sha256").update(content).digest("hex");
+      return { url: bucket.url + path, sha256, bytes: content.length };
+    },
+    submit: async (circuit, body) =>
+      (await client.tasks.submit(circuit, { input: { n: randomUUID() }, ...body })).task_id,
+    ended: (task_id) => client.tasks.wait(task_id, { timeout_ms: 90_000 }),
+    async close() {
+      await Promise.all(closers.map((close) => close()));
+      await bucket.close();
+    },
+  };
+}

@@ -1,0 +1,53 @@
+/** The spool of a machine, in memory. It outlasts the pool's process, and takes no result while the disk is full. */
+import type { Finished, Spool } from "../../worker-sim/pool/delivery/spool.ts";
+
+export class Disk {
+  /** The results on the disk, by lease. */
+  readonly results = new Map<string, Finished>();
+  /** The results that the running pool could not write yet. */
+  #unwritten = new Map<string, Finished>();
+  #fillers = 0;
+
+  get isFull(): boolean {
+    return this.#fillers > 0;
+  }
+
+  fill(): void {
+    this.#fillers++;
+  }
+
+  free(): void {
+    if (--this.#fillers > 0) return;
+    for (const [lease_id, result] of this.#unwritten) this.results.set(lease_id, result);
+    this.#unwritten.clear();
+  }
+
+  /** Opens the spool for a new process, which ends with `signal`. */
+  spool(signal: AbortSignal, onRemove: (result: Finished) => void): Spool {
+    const unwritten = new Map<string, Finished>();
+    const { results } = this;
+    this.#unwritten = unwritten;
+    signal.addEventListener("abort", () => unwritten.clear());
+    return {
+      kept: new Map(),
+      redeliveries: new Map(),
+      put: async (result) => {
+        if (!signal.aborted) (this.isFull ? unwritten : results).set(result.lease_id, result);
+        return result;
+      },
+      isWritten: ({ lease_id }) => !unwritten.has(lease_id),
+      async remove(result) {
+        if (signal.aborted) return;
+        unwritten.delete(result.lease_id);
+        results.delete(result.lease_id);
+        onRemove(result);
+      },
+      async *left() {
+        for (const result of [...results.values()]) yield { ...result, foreign: false };
+      },
+      retryNow() {},
+      async removeOld() {},
+      async sweep() {},
+    };
+  }
+}

@@ -1,0 +1,167 @@
+/** A machine that runs the real pool. Only its prover, its disk and its network are simulated. */
+import { deliverSpool } from "../../worker-sim/pool/delivery/delivery.ts";
+import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
+import type { Agenda } from "./agenda.ts";
+import type { Cluster } from "./cluster.ts";
+import { Disk } from "./disk.ts";
+import { Link } from "./network.ts";
+import { type Attempt, SimulatedProver } from "./prover.ts";
+import { Router } from "./router.ts";
+import type { Cause, MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
+
+/** What the checks are told. */
+export interface Witness {
+  received(machine: Machine): void;
+  began(machine: Machine, attempt: Attempt): void;
+  failed(attempt: Attempt, cause: Cause): void;
+  proved(machine: Machine, attempt: Attempt): void;
+  /** The pool has removed its result for this task from the spool. */
+  removed(machine: Machine, task_id: string): void;
+  /** The machine has crashed, or cannot reach the cluster. */
+  vanished(machine: Machine): void;
+  /** The pool has ended by itself: with this error, or without one after a drain. */
+  ended(machine: Machine, error: unknown): void;
+}
+
+export interface World {
+  readonly scenario: Scenario;
+  readonly agenda: Agenda;
+  readonly cluster: Cluster;
+  readonly witness: Witness;
+  readonly log: (worker_id: string, event: string, fields: object) => void;
+  planOf(task_id: string): TaskPlan;
+  /** Tells whether this try loses its connection. */
+  hiccups(task: TaskPlan): boolean;
+  /** Crashes the machine, which restarts soon. */
+  kill(machine: Machine): void;
+}
+
+interface Process {
+  readonly pool: PoolWorker;
+  readonly prover: SimulatedProver;
+  readonly link: Link;
+  readonly over: AbortController;
+  draining: boolean;
+}
+
+export class Machine {
+  readonly plan: MachinePlan;
+  readonly disk = new Disk();
+  worker_id = "";
+  readonly #world: World;
+  /** Incidents can overlap, so these two count them. A machine is off until its first `start`. */
+  #stops = 1;
+  #cuts = 0;
+  #boots = 0;
+  #process: Process | undefined;
+
+  constructor(world: World, plan: MachinePlan) {
+    this.#world = world;
+    this.plan = plan;
+  }
+
+  get isCut(): boolean {
+    return this.#cuts > 0;
+  }
+
+  /** Whether the pool with these ids is still running. */
+  runs(worker_id: string, boot_id: string): boolean {
+    return this.#process !== undefined && this.worker_id === worker_id && boot_id === `boot-${this.#boots}`;
+  }
+
+  /** Whether a pool runs, is not draining, and reaches a leader. */
+  get isConnected(): boolean {
+    return this.#process?.draining === false && !this.isCut && this.#world.cluster.isUp;
+  }
+
+  /** Whether a pool runs that has a lease, or a result that the cluster could take. */
+  get isBusy(): boolean {
+    if (this.#process === undefined) return false;
+    const isKnown = (lease_id: string) => this.#world.cluster.state.lease(lease_id) !== undefined;
+    return this.#process.pool.held > 0 || [...this.disk.results.keys()].some(isKnown);
+  }
+
+  get attempts(): readonly Attempt[] {
+    return [...(this.#process?.prover.attempts ?? [])];
+  }
+
+  /** What the pool, while it is idle, takes for the time to load the circuit's key. */
+  loadMs(circuit: string): number {
+    return this.#process?.prover.changeCosts([])?.[circuit] ?? 0;
+  }
+
+  cut(): void {
+    this.#cuts++;
+    this.#process?.link.cut();
+    this.#world.witness.vanished(this);
+  }
+
+  mend(): void {
+    this.#cuts--;
+  }
+
+  /** Ends one stop. The pool starts when the last one has ended, and when the pool before it is gone. */
+  start(): void {
+    this.#stops--;
+    this.#boot();
+  }
+
+  /** @param gracefully the pool drains, as after SIGTERM */
+  stop(gracefully: boolean): void {
+    this.#stops++;
+    const process = this.#process;
+    if (process === undefined) return;
+    if (gracefully) {
+      process.draining = true;
+      process.pool.drain();
+      return;
+    }
+    this.#world.witness.vanished(this);
+    this.#end(process);
+  }
+
+  #end({ pool, link, over }: Process): void {
+    this.#process = undefined;
+    link.end();
+    over.abort();
+    pool.stop();
+  }
+
+  #boot(): void {
+    if (this.#stops > 0 || this.#process !== undefined) return;
+    const { agenda, cluster, scenario, witness } = this.#world;
+    const { plan } = this;
+    const boot_id = `boot-${++this.#boots}`;
+    const worker_id = plan.spot ? `${plan.name}-${this.#boots}` : plan.name;
+    this.worker_id = worker_id;
+    const log = (event: string, fields: object = {}) => this.#world.log(worker_id, event, fields);
+    const over = new AbortController();
+    const link = new Link({
+      ...{ agenda, cluster, plan: scenario.network, has_sockets: plan.sockets },
+      router: new Router(cluster, scenario.fault_wait_ms, plan.phases),
+      isCut: () => this.isCut,
+    });
+    const { client } = link;
+    const spool = this.disk.spool(over.signal, ({ task_id }) => witness.removed(this, task_id));
+    const prover = new SimulatedProver(this.#world, this);
+    // These are the options of a worker for commands.
+    const pool = createPoolWorker({
+      ...{ client, prover, spool, worker_id, boot_id, log, labels: {}, capabilities: ["files"] },
+      recovered: deliverSpool({ client, log, signal: over.signal }, spool),
+      threads: plan.slots,
+      prefetch: plan.slots,
+      prefetch_adapts: plan.prefetch_adapts,
+      prefetch_needs_phases: true,
+      drain_ms: plan.drain_ms,
+    });
+    const process: Process = { pool, prover, link, over, draining: false };
+    this.#process = process;
+    const ended = (error?: unknown): void => {
+      if (over.signal.aborted) return;
+      witness.ended(this, error);
+      this.#end(process);
+      if (error === undefined) this.#boot();
+    };
+    pool.run().then(ended, ended);
+  }
+}

@@ -1,0 +1,245 @@
+/** Runs a scenario in virtual time: submits its tasks, lets its incidents happen, and waits until all tasks have ended. */
+
+import { PAUSE_MAX_MS } from "../../src/state-machine/apply/worker-pauses.ts";
+import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts";
+import { AUTOMATIC_RULES } from "../../src/state-machine/rules.ts";
+import { Random } from "../raft/simulation/random.ts";
+import { putCircuit, taskOf } from "../state-machine/machine.ts";
+import { Agenda, START, settled } from "./agenda.ts";
+import { Checks, type Ends, type Violation } from "./checks.ts";
+import { Cluster } from "./cluster.ts";
+import { GraphChecks } from "./graphs.ts";
+import { Machine, type World } from "./machine.ts";
+import { type Incident, type Scenario, SLOWNESS_MAX, SPREAD_MAX, type TaskPlan } from "./scenario.ts";
+
+export interface Result {
+  readonly violations: readonly Violation[];
+  readonly ends: Ends;
+  readonly tasks: readonly (readonly [plan: TaskPlan, record: TaskRecord])[];
+  readonly commands: number;
+  readonly virtual_ms: number;
+  readonly useful_ms: number;
+}
+
+const HEARTBEATS_PER_LEASE = 3;
+
+export interface Options {
+  readonly rules?: number;
+  /** Whether a second replica checks each outcome, which takes several times as long. */
+  readonly followed?: boolean;
+  /** Gets a line for each incident, each command and each line of the pools' logs. */
+  readonly transcript?: (line: string) => void;
+}
+
+/** Only one run can be under way in a process, because a run replaces the clocks. */
+export function simulate(scenario: Scenario, options: Options = {}): Promise<Result> {
+  const agenda = new Agenda();
+  return agenda.drive(new Random(scenario.seed), () => run(scenario, agenda, options));
+}
+
+async function run(
+  scenario: Scenario,
+  agenda: Agenda,
+  { rules = RULES_VERSION, followed = false, transcript }: Options,
+): Promise<Result> {
+  const { lease_ms, circuits, tasks, incidents, commands_max = Number.POSITIVE_INFINITY } = scenario;
+  const upgrade = incidents.find((incident) => incident.type === "upgrade");
+  const cluster = new Cluster(agenda, lease_ms, upgrade?.from ?? rules, followed);
+  const checks = new Checks(scenario, agenda, cluster);
+  const plans = new Map<string, TaskPlan>();
+  const graphs = new GraphChecks(cluster, checks.violations);
+  const named = new Map(tasks.map((task) => [task.name, task]));
+  const hiccups = new Map(tasks.map((task) => [task, task.hiccups]));
+  const log: World["log"] = (source, event, fields) =>
+    transcript?.(`${((agenda.now - START) / 1_000).toFixed(3)} ${source} ${event} ${JSON.stringify(fields)}`);
+  cluster.observe = (command) => {
+    log("cluster", "applies", command);
+    return checks.observe(command);
+  };
+  const world: World = {
+    log,
+    scenario,
+    agenda,
+    cluster,
+    witness: checks,
+    planOf: (task_id) => plans.get(task_id) as TaskPlan,
+    hiccups(task) {
+      const left = hiccups.get(task) ?? 0;
+      hiccups.set(task, left - 1);
+      return left > 0;
+    },
+    kill(machine) {
+      machine.stop(false);
+      plan(lease_ms / 2, () => machine.start());
+    },
+  };
+  const machines = scenario.machines.map((machine) => new Machine(world, machine));
+  checks.machines = machines;
+  /** By name of the task. */
+  const ids = new Map<string, string>();
+  /** Submissions and incidents that are still to come. */
+  let planned = 0;
+  let restoring = false;
+
+  function plan(ms: number, action: () => void): void {
+    planned++;
+    agenda.after(ms, () => {
+      planned--;
+      action();
+    });
+  }
+
+  /** As a client does, which repeats its request. */
+  function whenUp(action: () => void): void {
+    if (cluster.isUp && !restoring) action();
+    else plan(lease_ms / HEARTBEATS_PER_LEASE, () => whenUp(action));
+  }
+
+  function submit(task: TaskPlan): void {
+    if (cluster.state.task(ids.get(task.name) ?? "") !== undefined) return;
+    const { parents = [] } = task;
+    for (const name of parents) submit(named.get(name) as TaskPlan);
+    const after = Object.fromEntries(parents.map((name, nth) => [`p${nth}`, ids.get(name) ?? ""]));
+    const task_id = `${task.name}-${cluster.founding}`;
+    const { circuit, priority, deadline_ms, name: content_hash } = task;
+    plans.set(task_id, task);
+    ids.set(task.name, task_id);
+    cluster.apply({
+      type: "submit-task",
+      task: taskOf({
+        task_id,
+        circuit,
+        content_hash,
+        priority,
+        ...(deadline_ms !== undefined && { deadline: agenda.now + deadline_ms }),
+        registered: true,
+        ...(parents.length > 0 && { after }),
+      }),
+    });
+  }
+
+  function setPaused(name: string, paused: boolean): void {
+    cluster.apply({ type: "pause-circuit", name, registered: true, paused });
+    if (paused) checks.paused.set(name, agenda.now);
+    else checks.paused.delete(name);
+  }
+
+  function strike(machine: Machine, { type, ms }: Incident): void {
+    if (type === "offline") {
+      machine.cut();
+      plan(ms, () => machine.mend());
+    } else if (type === "disk-full") {
+      machine.disk.fill();
+      plan(ms, () => machine.disk.free());
+    } else {
+      machine.stop(type !== "crash");
+      plan(ms, () => machine.start());
+    }
+  }
+
+  /** Pools go on while the cluster is empty. Clients submit again what the backup lacks. */
+  function restore(ms: number): void {
+    const backup = cluster.export();
+    const forget = checks.backUp();
+    for (const machine of machines) checks.vanished(machine);
+    plan(ms, () =>
+      whenUp(() => {
+        restoring = true;
+        cluster.foundAnew();
+        plan(lease_ms, () => {
+          cluster.import(backup);
+          forget();
+          restoring = false;
+          for (const { name } of circuits) setPaused(name, checks.paused.has(name));
+          const lost = tasks.filter(({ name }) => ids.has(name) && !cluster.state.task(ids.get(name) ?? ""));
+          for (const task of lost) submit(task);
+        });
+      }),
+    );
+  }
+
+  function happen(incident: Incident): void {
+    const { ms } = incident;
+    log("world", "incident", incident);
+    if (incident.type === "new-leader") cluster.changeLeader(ms);
+    else if (incident.type === "upgrade") {
+      cluster.rules = rules;
+      cluster.apply(
+        rules > AUTOMATIC_RULES ? { type: "adopt-rules" } : { type: "advance-tasks", limit: 200 },
+      );
+    } else if (incident.type === "restore") restore(ms);
+    else if (incident.type === "pause") {
+      whenUp(() => {
+        setPaused(incident.circuit, true);
+        plan(ms, () => whenUp(() => setPaused(incident.circuit, false)));
+      });
+    } else {
+      const struck =
+        "machine" in incident ? machines.slice(incident.machine, incident.machine + 1) : machines;
+      for (const machine of struck) strike(machine, incident);
+    }
+  }
+
+  function watch(): void {
+    for (const machine of machines) if (machine.isCut) checks.vanished(machine);
+    // A real leader also looks at its state with each heartbeat of Raft.
+    cluster.wake();
+    if (cluster.isUp && !restoring) {
+      checks.watch();
+      graphs.watch();
+    }
+    agenda.after(lease_ms / HEARTBEATS_PER_LEASE, watch);
+  }
+
+  for (const { name, proof_ms, load_ms } of circuits) {
+    const { circuit, ...command } = putCircuit(name);
+    // The limit has room for one proof, and for the download of a pool that reports no phases. It has none for a wait.
+    const max_runtime_ms = Math.ceil(load_ms + proof_ms * (1 + SPREAD_MAX * SLOWNESS_MAX)) + 2 * lease_ms;
+    const is_cut_off = incidents.some(({ type }) => type === "offline" || type === "restore");
+    cluster.apply({ ...command, circuit: { ...circuit, ...(!is_cut_off && { max_runtime_ms }) } });
+  }
+  for (const task of tasks) plan(task.at, () => whenUp(() => submit(task)));
+  for (const incident of incidents) plan(incident.at, () => happen(incident));
+  for (const machine of machines) {
+    const { from, to } = machine.plan;
+    agenda.after(from, () => machine.start());
+    if (Number.isFinite(to)) agenda.after(to, () => machine.stop(true));
+  }
+  watch();
+
+  const end = START + (scenario.until ?? horizonOf(scenario));
+  const isOver = () =>
+    planned === 0 && cluster.state.counts.backlog.tasks === 0 && !machines.some(({ isBusy }) => isBusy);
+  try {
+    while (!isOver() && agenda.now < end && cluster.index <= commands_max) {
+      agenda.step();
+      await settled();
+    }
+  } finally {
+    for (const machine of machines) machine.stop(false);
+    await settled();
+  }
+  const ended = tasks.flatMap((task) => {
+    const record = cluster.state.task(ids.get(task.name) ?? "");
+    return record === undefined ? [] : [[task, record] as const];
+  });
+  const ends = checks.conclude(ended);
+  const commands = cluster.index;
+  graphs.conclude();
+  const { violations, useful_ms } = checks;
+  return { violations, ends, tasks: ended, commands, virtual_ms: agenda.now - START, useful_ms };
+}
+
+/** Enough for one slow machine to prove everything, and for the tasks that must end to do so afterwards. */
+function horizonOf({ tasks, circuits, fault_wait_ms }: Scenario): number {
+  const load_ms = Math.max(...circuits.map((circuit) => circuit.load_ms));
+  const work_ms = tasks.reduce(
+    (sum, task) => sum + SLOWNESS_MAX * task.proof_ms + task.download_ms + load_ms,
+    0,
+  );
+  // A task needs up to twenty gaps between its failures, and a machine fails one doubted task a minute.
+  const flawed = tasks.filter(({ flaw }) => flaw !== undefined);
+  const round_ms = flawed.reduce((sum, task) => sum + PAUSE_MAX_MS + SLOWNESS_MAX * task.proof_ms, 0);
+  const last_ms = tasks.reduce((last, task) => Math.max(last, task.at), 0);
+  return last_ms + 2 * work_ms + 10 * fault_wait_ms + 30 * round_ms;
+}

@@ -1,0 +1,155 @@
+/** The memory that the proofs of a pool share. */
+import { setImmediate } from "node:timers/promises";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { lockOneOf } from "../../worker-sim/machine/locks.ts";
+import { type Demand, Machine } from "../../worker-sim/machine/admission-control.ts";
+
+const GB = 1e9;
+const { signal } = new AbortController();
+
+test("the limit of a cgroup counts", () => {
+  vi.spyOn(process, "constrainedMemory").mockReturnValueOnce(0.5 * GB);
+  expect(new Machine().room({ bytes: 0.1 * GB })).toBe(4);
+});
+
+test("a large proof waits for memory, runs alone, and is not passed by small ones", async () => {
+  const machine = new Machine({ memory_gb: 4 });
+  const begun: number[] = [];
+  const proofs = [1, 5, 2].map((gb) =>
+    machine.enter({ bytes: gb * GB }, signal).finally(() => begun.push(gb)),
+  );
+  for (const [index, proof] of proofs.entries()) {
+    await setImmediate();
+    expect(begun).toEqual([1, 5, 2].slice(0, index + 1));
+    (await proof).leave();
+  }
+});
+
+test("a proof that cannot fit is left to another machine", async () => {
+  await expect(new Machine({ memory_gb: 4 }).enter({ bytes: 9 * GB }, signal)).rejects.toMatchObject({
+    code: "out-of-memory",
+    fault: "machine",
+  });
+});
+
+function builtIn(zkey: string, key_gb: number, own_gb: number, fallback_gb = 4 * key_gb): Demand {
+  return { bytes: own_gb * GB, built_in: { zkey, key_bytes: key_gb * GB, fallback_bytes: fallback_gb * GB } };
+}
+
+const isWaiting = (promise: Promise<unknown>) =>
+  Promise.race([promise.then(() => false), setImmediate(true)]);
+
+test("proofs with one key reserve it once, beside the pool's own memory", async () => {
+  const machine = new Machine({ memory_gb: 8 }, 1 * GB);
+  const [a, b] = [builtIn("a", 3, 1), builtIn("b", 3, 1)];
+  expect(machine.room(a)).toBe(4);
+  const proofs = [await machine.enter(a, signal), await machine.enter(a, signal)];
+  expect([machine.spare_bytes / GB, machine.room(a), machine.room(b)]).toEqual([2, 2, 0]);
+  proofs[0]?.leave();
+  expect(machine.spare_bytes / GB).toBe(3);
+  proofs[1]?.leave();
+  expect(machine.spare_bytes / GB).toBe(7);
+});
+
+test("the built-in prover gets no proof that is larger than the machine", () => {
+  const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(1 * GB);
+  onTestFinished(() => limit.mockRestore());
+  const machine = new Machine();
+  machine.assertFits(builtIn("a", 0.6, 0.3));
+  expect(() => machine.assertFits(builtIn("a", 0.8, 0.4))).toThrow(
+    "a proof needs about 1.2 GB and the pool itself 0 MB, but this pool has 800 MB (MEMORY_GB)",
+  );
+});
+
+test("fallbacks give up their memory, and run in turn before any new proof", async () => {
+  const machine = new Machine({ memory_gb: 5 });
+  const enter = () => machine.enter(builtIn("a", 1, 1), signal);
+  const [first, second, good] = [await enter(), await enter(), await enter()];
+  const fallbacks = [first.fallBack(), second.fallBack()];
+  const later = enter();
+  const waiting = () => Promise.all([...fallbacks, later].map(isWaiting));
+  expect(await waiting()).toEqual([true, true, true]);
+  good.leave();
+  expect(await waiting()).toEqual([false, true, true]);
+  first.leave();
+  expect(await waiting()).toEqual([false, false, true]);
+  second.leave();
+  expect(await waiting()).toEqual([false, false, false]);
+});
+
+test("a proof that waits for the disk lends its memory to a fallback, and gets it back before any new proof", async () => {
+  const machine = new Machine({ memory_gb: 5 });
+  const enter = () => machine.enter(builtIn("a", 1, 1), signal);
+  const [wrong, blocked] = [await enter(), await enter()];
+  const fallback = wrong.fallBack();
+  expect(await isWaiting(fallback)).toBe(true);
+  blocked.suspend();
+  expect(await isWaiting(fallback)).toBe(false);
+  const later = machine.enter(builtIn("b", 2, 2), signal);
+  const resumed = blocked.resume();
+  expect(await isWaiting(resumed)).toBe(true);
+  wrong.leave();
+  expect(await Promise.all([resumed, later].map(isWaiting))).toEqual([false, true]);
+  blocked.leave();
+  await later;
+});
+
+test("a proof is refused if the machine cannot hold it beside the pool itself", () => {
+  const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(GB);
+  onTestFinished(() => limit.mockRestore());
+  expect(() => new Machine({}, 0.2 * GB).assertFits(builtIn("a", 0.6, 0.3))).toThrow("a proof needs about");
+});
+
+test("a cancelled fallback holds up nobody", async () => {
+  const machine = new Machine({ memory_gb: 5 });
+  const [demand, abort] = [builtIn("a", 1, 1), new AbortController()];
+  await machine.enter(demand, signal);
+  const wrong = await machine.enter(demand, abort.signal);
+  const [fallback, later] = [wrong.fallBack(), machine.enter(demand, signal)];
+  abort.abort();
+  await expect(fallback).rejects.toMatchObject({ name: "AbortError" });
+  wrong.leave();
+  await later;
+  expect(machine.spare_bytes / GB).toBe(2);
+});
+
+// The other pool may have a fallback that waits in the same way, and then neither would ever release its lock.
+test.runIf(process.platform === "linux")(
+  "a fallback does not wait for a proof that waits for another pool",
+  async () => {
+    const machine = new Machine({ memory_gb: 5, max_proofs: 2 });
+    const [demand, abort] = [builtIn("a", 1, 1), new AbortController()];
+    const wrong = await machine.enter(demand, abort.signal);
+    const unlock = await lockOneOf(["proof-0", "proof-1"], signal);
+    onTestFinished(() => abort.abort());
+    const later = machine.enter(demand, abort.signal);
+    const fallback = wrong.fallBack();
+    expect(await isWaiting(fallback).finally(unlock)).toBe(false);
+    expect([await isWaiting(later), machine.spare_bytes / GB]).toEqual([true, 1]);
+    wrong.leave();
+    const { leave } = await later;
+    expect(machine.spare_bytes / GB).toBe(3);
+    leave();
+  },
+);
+
+test("a fallback that can never fit fails its attempt as no-proof", async () => {
+  const proof = await new Machine({ memory_gb: 4.5 }, 1 * GB).enter(builtIn("a", 1, 1), signal);
+  await expect(proof.fallBack()).rejects.toMatchObject({
+    code: "no-proof",
+    fault: "task",
+    retryable: true,
+    message: expect.stringContaining("would need about 5 GB, but it has 4.5 GB"),
+  });
+});
+
+test("no proof is taken that needs more addresses than ulimit -v leaves", () => {
+  for (const memory_gb of [2, 8]) {
+    const machine = new Machine({ memory_gb, address_bytes: 2 * GB }, 0.5 * GB);
+    machine.assertFits(builtIn("a", 1, 0.4));
+    for (const demand of [builtIn("a", 2, 1), { bytes: 3 * GB }])
+      expect(() => machine.assertFits(demand)).toThrow(
+        "needs about 3 GB, but this pool has 2 GB (ulimit -v)",
+      );
+  }
+});

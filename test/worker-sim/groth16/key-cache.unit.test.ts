@@ -1,0 +1,102 @@
+import { setImmediate } from "node:timers/promises";
+import { expect, onTestFinished, test } from "vitest";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
+import { KeyCache } from "../../../worker-sim/prover/built-in/key-cache.ts";
+import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
+import { circuitFiles } from "../../circuits/index.ts";
+
+const { zkey } = circuitFiles("bits");
+const loaded = await loadKey(zkey, await readProvingKey(zkey));
+/** The loaded key has a little less. */
+const KEY_BYTES = 260_000;
+const msm_sizes = Object.entries({ A: 1, B: 1, C: 1, H: 1_024 });
+
+function open(spare_bytes: number) {
+  const memory = { spare_bytes };
+  const keys = new KeyCache(() => memory.spare_bytes);
+  onTestFinished(() => keys.close());
+  /** Returns the key that the proof found loaded. */
+  async function prove(path: string) {
+    const use = await keys.begin(path);
+    let was_read = false;
+    const key = await keys.load(use, async () => {
+      was_read = true;
+      return loaded;
+    });
+    keys.count(path, msm_sizes);
+    keys.end(use);
+    return was_read ? undefined : (key as typeof loaded);
+  }
+  /** Proves with each key in turn, and returns those that were loaded already. */
+  async function hits(paths: string): Promise<string> {
+    let found = "";
+    for (const path of paths) if (await prove(path)) found += path;
+    return found;
+  }
+  return { keys, memory, prove, hits };
+}
+
+test("keys stay loaded, and the least recently used goes when a proof needs its memory", async () => {
+  const { memory, hits } = open(4 * KEY_BYTES);
+  expect([await hits("abc"), await hits("abc")]).toEqual(["", "abc"]);
+  memory.spare_bytes = 2 * KEY_BYTES;
+  expect(await hits("cba")).toBe("cb");
+});
+
+test("a cancelled proof leaves its key loaded, and so does one of snarkjs while there is room", async () => {
+  const { keys, prove } = open(Infinity);
+  await prove("a");
+  keys.end(await keys.begin("a"));
+  keys.end(await keys.begin(undefined));
+  expect(await prove("a")).toBe(loaded);
+});
+
+test("proofs that start together share one load, which another takes over if the first is cancelled", async () => {
+  const { keys } = open(0);
+  const reads: PromiseWithResolvers<typeof loaded>[] = [];
+  function read() {
+    reads.push(Promise.withResolvers());
+    return reads.at(-1)?.promise ?? expect.unreachable();
+  }
+  const proofs = Promise.allSettled([1, 2, 3, 4].map(async () => keys.load(await keys.begin("a"), read)));
+  await setImmediate();
+  expect(reads).toHaveLength(1);
+  reads[0]?.reject("cancelled");
+  await setImmediate();
+  reads[1]?.resolve(loaded);
+  expect(reads).toHaveLength(2);
+  expect((await proofs).map((proof) => "value" in proof && proof.value === loaded)).toEqual([
+    false,
+    true,
+    true,
+    true,
+  ]);
+});
+
+test("a key that a proof uses is not loaded a second time after its circuit was retired", async () => {
+  const { keys, prove } = open(Infinity);
+  await keys.load(await keys.begin("a"), async () => loaded);
+  keys.forget("a");
+  expect(await prove("a")).toBe(loaded);
+});
+
+test("only the MSM that would gain from a precomputation gets one, no proof waits for it, and it goes when memory is short", async () => {
+  const { keys, memory, prove } = open(Infinity);
+  for (let proof = 0; proof < 200; proof++)
+    expect((await prove("a"))?.bases.H.precomputation).toBeUndefined();
+  const isPrecomputed = async () => (await prove("a"))?.bases.H.precomputation !== undefined;
+  await expect.poll(isPrecomputed, { timeout: 110_000, interval: 1 }).toBe(true);
+  expect((await prove("a"))?.bases.A.precomputation).toBeUndefined();
+  const running = await keys.begin("a");
+  await keys.load(running, expect.unreachable);
+  await prove("idle");
+  memory.spare_bytes = 2 * KEY_BYTES;
+  // The precomputation's memory is free only once no proof reads it.
+  const next = prove("a");
+  expect(await Promise.race([next, setImmediate("waits")])).toBe("waits");
+  keys.end(running);
+  const key = await next;
+  expect([key?.terms === loaded.terms, key?.bases.H.precomputation]).toEqual([true, undefined]);
+  // Without the precomputation, the idle key fits.
+  expect((await prove("idle")) === loaded).toBe(true);
+});

@@ -1,0 +1,488 @@
+/**
+ * The worker pool against a real cluster on workerd, with real proofs. Faults are real where the cluster has them (a
+ * leader stopped, a quorum lost); lost answers and a failing prover are made by wrapping fetch and prover. The pool as
+ * a process, with its signals and exit codes, is shown with the launcher.
+ */
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { deferred } from "../../src/client/deferred.ts";
+import { createClient } from "../../src/client/index.ts";
+import type { PoolLog } from "../../worker-sim/log.ts";
+import { createPoolWorker, type PoolWorker } from "../../worker-sim/pool/worker/worker.ts";
+import { openSpool, type Spool } from "../../worker-sim/pool/delivery/spool.ts";
+import type { Prover } from "../../worker-sim/contract/prover.ts";
+import { createProver } from "../../worker-sim/prover/thread-prover.ts";
+import { ProverError } from "../../worker-sim/failures/prover-error.ts";
+import {
+  allHealthy,
+  type Cluster,
+  eventually,
+  followersOf,
+  leaderOf,
+  ready,
+  startCluster,
+} from "../cluster/harness.ts";
+import { attemptsOf, TestProver, taskOf } from "../cluster/provers.ts";
+
+const LEASE_MS = 3_000;
+
+let cluster: Cluster;
+let contents = 0;
+const prover = createProver({ threads: 1, cores: 1 });
+
+interface Running {
+  readonly pool: PoolWorker;
+  readonly worker_id: string;
+  readonly boot_id: string;
+  readonly log: string[];
+  readonly ended: Promise<void>;
+}
+
+const running: Running[] = [];
+let pools = 0;
+
+function startPool(
+  more: { prover?: Prover; fetch?: typeof fetch; drain_ms?: number; worker_id?: string; spool?: Spool } = {},
+): Running {
+  const worker_id = more.worker_id ?? `pool-${++pools}`;
+  const boot_id = randomUUID();
+  const log: string[] = [];
+  const write: PoolLog = (message, fields = {}) => log.push(`${message} ${JSON.stringify(fields)}`);
+  const pool = createPoolWorker({
+    client: createClient({ url: cluster.url, ...(more.fetch === undefined ? {} : { fetch: more.fetch }) }),
+    prover: more.prover ?? prover,
+    worker_id,
+    boot_id,
+    threads: 1,
+    labels: {},
+    ...(more.drain_ms === undefined ? {} : { drain_ms: more.drain_ms }),
+    ...(more.spool && { spool: more.spool }),
+    log: write,
+  });
+  const ended = pool.run();
+  ended.catch(() => {});
+  const started = { pool, worker_id, boot_id, log, ended };
+  running.push(started);
+  return started;
+}
+
+/** A task of the circuit with the shortest proofs. */
+async function submitShort(options: object = {}): Promise<string> {
+  const preimage = ["7", String(++contents)];
+  const { status, body, text } = await cluster.post("/api/v1/tasks/preimage", { preimage, ...options });
+  if (status !== 202) throw new Error(`not accepted: ${status} ${text}`);
+  return String(body.task_id);
+}
+
+function logged({ log }: Running, ...parts: readonly string[]): Promise<boolean> {
+  return eventually(`the pool logs ${parts.join(" and ")}`, async () =>
+    log.some((line) => parts.every((part) => line.includes(part))),
+  );
+}
+
+function completed(task_id: string): Promise<boolean> {
+  return eventually(
+    `task ${task_id} is completed`,
+    async () => (await taskOf(cluster, task_id)).status === "completed",
+    100_000,
+  );
+}
+
+beforeAll(async () => {
+  cluster = await startCluster({ variables: { LEASE_MS: String(LEASE_MS) } });
+  await ready(cluster);
+});
+afterEach(async () => {
+  for (const { pool, ended } of running.splice(0)) {
+    pool.drain();
+    await ended.catch(() => {});
+  }
+});
+afterAll(async () => {
+  await prover.close();
+  await cluster.stop();
+});
+
+describe("a running pool", () => {
+  test("proves a backlog and never holds more leases than it has slots", async () => {
+    const task_ids = await Promise.all(Array.from({ length: 3 }, () => submitShort()));
+    const held: number[] = [];
+    const watched: Prover = {
+      ...prover,
+      prove(job, options) {
+        held.push(pool.held);
+        return prover.prove(job, options);
+      },
+    };
+    const { pool, worker_id } = startPool({ prover: watched });
+    await eventually(
+      "all are completed",
+      async () => {
+        const { body } = await new TestProver(cluster, worker_id).view();
+        if (body.leases !== undefined) held.push(body.leases.length);
+        held.push(pool.held);
+        const tasks = await Promise.all(task_ids.map((task_id) => taskOf(cluster, task_id)));
+        return tasks.every(({ status }) => status === "completed");
+      },
+      100_000,
+    );
+    expect(Math.max(...held)).toBe(pool.slots);
+    for (const task_id of task_ids) expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+  });
+
+  test("takes a task at once that is submitted while it waits", async () => {
+    const started = startPool();
+    await logged(started, "registered");
+    const task_id = await submitShort();
+    await completed(task_id);
+    expect((await taskOf(cluster, task_id)).worker_id).toBe(started.worker_id);
+  });
+
+  test("tries a failed spool again before it ends, however long its pause has grown", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "troika-spool-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const place = join(directory, "spool");
+    writeFileSync(place, "");
+    const spool = openSpool(place, [], () => {});
+    const online = deferred<void>();
+    const task_id = await submitShort();
+    const started = startPool({
+      spool: {
+        ...spool,
+        put(result, signal) {
+          // Stretches the first pause to minutes.
+          const jitter = vi.spyOn(Math, "random").mockReturnValue(10_000);
+          return spool.put(result, signal).finally(() => jitter.mockRestore());
+        },
+      },
+      async fetch(url, init) {
+        if (String(url).endsWith("/complete")) await online.promise;
+        return fetch(url, init);
+      },
+    });
+    await logged(started, "proved");
+    rmSync(place);
+    started.pool.drain();
+    const first = async () => (await spool.left()[Symbol.asyncIterator]().next()).value;
+    expect(await vi.waitUntil(first, 10_000).finally(online.resolve)).toMatchObject({ task_id });
+    await completed(task_id);
+  });
+
+  test("shows why a result waits to be sealed, and gives its slot to the next task meanwhile", async () => {
+    const room = deferred<void>();
+    onTestFinished(() => room.resolve());
+    const waiting = await submitShort();
+    const sealing: Prover = {
+      ...prover,
+      takesTurn: () => true,
+      async prove(job, { turn } = {}) {
+        await turn?.begin();
+        const proved = await prover.prove(job);
+        if (job.task_id !== waiting) return proved;
+        turn?.proved();
+        turn?.stalled("The result waits for room.", "room");
+        return room.promise.then(() => proved);
+      },
+    };
+    startPool({ prover: sealing });
+    await eventually("the task shows the reason", async () =>
+      JSON.stringify(await taskOf(cluster, waiting)).includes("The result waits for room."),
+    );
+    await completed(await submitShort());
+    room.resolve();
+    await completed(waiting);
+  });
+
+  test("reports a failure of its prover, which spends an attempt, and the task is retried", async () => {
+    let failures = 0;
+    const failing: Prover = {
+      ...prover,
+      prove: async (job, options) => {
+        if (failures++ === 0) throw new ProverError("prover-crashed", "the thread died");
+        return prover.prove(job, options);
+      },
+    };
+    const task_id = await submitShort();
+    startPool({ prover: failing });
+    await completed(task_id);
+    const [first, second] = await attemptsOf(cluster, task_id);
+    expect(first).toMatchObject({ outcome: "failed", error: expect.stringContaining("the thread died") });
+    expect(second).toMatchObject({ outcome: "completed" });
+  });
+
+  test("logs that it receives no work if its keys differ from the coordinator's", async () => {
+    const foreign: Prover = { ...prover, circuits: [{ name: "merkle", vk_hash: "00" }] };
+    await logged(
+      startPool({ prover: foreign }),
+      "rejected these circuits",
+      '"circuits":"merkle"',
+      "vk_hash differs",
+    );
+  });
+
+  test("does not wait in its first pull, because its idle time begins with the answer", async () => {
+    const waits: number[] = [];
+    startPool({
+      fetch(url, init) {
+        if (String(url).endsWith("/pull")) waits.push(JSON.parse(String(init?.body)).wait);
+        return fetch(url, init);
+      },
+    });
+    await eventually("the pool pulls", async () => waits.length > 0);
+    expect(waits[0]).toBe(0);
+  });
+
+  test("logs that its circuit is not registered if the cluster is empty, and blames no key", async () => {
+    const started = startPool({ prover: { ...prover, circuits: [{ name: "age-v1", vk_hash: "00" }] } });
+    await logged(started, "rejected these circuits", "age-v1: there is no such circuit");
+    expect(started.log.join()).not.toMatch(/different keys|vk_hash/);
+  });
+
+  test("stops the proof of a cancelled task, and the thread takes the next task", async () => {
+    // Told so by a heartbeat: after its first attempt timed out this task has failed.
+    const hopeless = await submitShort({ max_runtime_ms: 1, max_attempts: 1 });
+    let begun = 0;
+    const slow: Prover = {
+      ...prover,
+      prove: (job, options) => {
+        begun++;
+        if (job.task_id !== hopeless) return prover.prove(job, options);
+        return new Promise((_, reject) => {
+          options?.signal?.addEventListener("abort", () => reject(options.signal?.reason));
+        });
+      },
+    };
+    const started = startPool({ prover: slow });
+    await logged(started, "told to stop", hopeless);
+    const next = await submitShort();
+    await completed(next);
+    expect(begun).toBe(2);
+    expect((await taskOf(cluster, hopeless)).status).toBe("failed");
+  });
+});
+
+describe("a cancellation", () => {
+  test("stops the proof with the next heartbeat and frees its slot and thread", async () => {
+    const task_id = await submitShort();
+    let aborted = 0;
+    // A proof without an end, in a real thread.
+    const endless: Prover = {
+      ...prover,
+      prove: async (job, options) => {
+        try {
+          for (;;) {
+            const proved = await prover.prove(job, options);
+            if (job.task_id !== task_id) return proved;
+          }
+        } catch (error) {
+          aborted++;
+          throw error;
+        }
+      },
+    };
+    const started = startPool({ prover: endless });
+    await eventually(
+      "it is in progress",
+      async () => (await taskOf(cluster, task_id)).status === "in_progress",
+    );
+    const { status } = await cluster.post(`/api/v1/tasks/${task_id}/cancel`, {});
+    expect(status).toBe(200);
+    await eventually("the slot is free", async () => started.pool.held === 0);
+    // Not because the lease was lost.
+    await logged(started, "told to stop", task_id, '"directive":"cancel"');
+    expect(aborted).toBe(1);
+    await completed(await submitShort());
+  });
+});
+
+describe("after a failure", () => {
+  /** Has a pool prove a task once these replicas have stopped. They start again with `mend`, or after the test. */
+  async function proveWithout(
+    replicas: Awaited<ReturnType<typeof followersOf>>,
+    more: { fetch?: typeof fetch } = {},
+  ) {
+    const stopped = deferred<void>();
+    const late: Prover = {
+      ...prover,
+      prove: (job, options) => stopped.promise.then(() => prover.prove(job, options)),
+    };
+    const task_id = await submitShort();
+    const started = startPool({ prover: late, ...more });
+    await logged(started, "assigned", task_id);
+    const down = [...replicas];
+    async function mend(): Promise<void> {
+      for (const replica of down.splice(0)) await cluster.fault(replica, "start");
+      await allHealthy(cluster);
+    }
+    onTestFinished(mend);
+    for (const replica of replicas) await cluster.fault(replica, "stop");
+    stopped.resolve();
+    await logged(started, "proved", task_id);
+    return { started, task_id, mend };
+  }
+
+  test("a proof that was made while the leader was stopped is delivered to the next leader in the same attempt", async () => {
+    const { task_id } = await proveWithout([await leaderOf(cluster)]);
+    await completed(task_id);
+    expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+  });
+
+  test("a proof that was made without a quorum is delivered when there is one", async () => {
+    const answers: number[] = [];
+    const watched: typeof fetch = async (input, init) => {
+      const response = await fetch(input, init);
+      if (String(input).endsWith("/complete")) answers.push(response.status);
+      return response;
+    };
+    const { started, task_id, mend } = await proveWithout(await followersOf(cluster), { fetch: watched });
+    await eventually("a completion is told that there is no quorum", async () => answers.length > 0, 20_000);
+    expect(answers[0]).toBeGreaterThanOrEqual(503);
+    expect(started.pool.held).toBe(1);
+    await mend();
+    await completed(task_id);
+    expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+  });
+
+  test.each(["pull", "complete"])(
+    "a %s whose answer is lost is repeated without doing anything twice",
+    async (call) => {
+      let lost = 0;
+      const lossy: typeof fetch = async (input, init) => {
+        const response = await fetch(input, init);
+        if (String(input).endsWith(`/${call}`) && response.status === 200 && lost++ === 0) {
+          await response.text();
+          throw new TypeError("fetch failed");
+        }
+        return response;
+      };
+      const task_id = await submitShort();
+      const started = startPool({ fetch: lossy });
+      await completed(task_id);
+      await logged(started, "completed", task_id);
+      expect(started.pool.held).toBe(0);
+      expect(lost).toBeGreaterThan(0);
+      expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+    },
+  );
+
+  test("a lease is fetched again if the response that granted it was lost, even while another pull waits", async () => {
+    const started = startPool();
+    await logged(started, "registered");
+    // The coordinator grants the lease to the pool, but the pool does not receive the response.
+    const thief = new TestProver(cluster, started.worker_id);
+    thief.boot_id = started.boot_id;
+    const task_id = await eventually("a grant that passes the pool by", async () => {
+      const submitted = await submitShort();
+      const { body } = await thief.pull(1);
+      return body.leases?.some((lease) => lease.task_id === submitted) ? submitted : undefined;
+    });
+    await completed(task_id);
+    expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
+  });
+
+  test("a pool that the coordinator no longer knows registers again and continues", async () => {
+    const started = startPool();
+    await logged(started, "registered");
+    expect(await new TestProver(cluster, started.worker_id).remove()).toBe(204);
+    await eventually("it is registered again", async () => {
+      return started.log.filter((line) => line.startsWith("registered")).length === 2;
+    });
+    await completed(await submitShort());
+  });
+
+  test("a pool whose token is refused opens its socket anew, so that the old one does not keep it active", async () => {
+    let revoked = false;
+    const problem = { code: "unauthorized", detail: "the token is unknown", retryable: false };
+    const { pool } = startPool({
+      fetch: async (url, init) =>
+        revoked && String(url).endsWith("/pull") ? Response.json(problem, { status: 401 }) : fetch(url, init),
+    });
+    await eventually("the socket is open", async () => pool.hints?.open);
+    revoked = true;
+    // A long pull from before may still get the first task.
+    const task_ids = [await submitShort(), await submitShort(), await submitShort()];
+    await eventually("it has another socket", async () => (pool.hints?.connections ?? 0) > 1);
+    revoked = false;
+    for (const task_id of task_ids) await completed(task_id);
+  });
+
+  test("a second process with the same name replaces the first, which ends with an error message", async () => {
+    const first = startPool();
+    await logged(first, "registered");
+    const second = startPool({ worker_id: first.worker_id });
+    await expect(first.ended).rejects.toThrow(`Another process has registered as worker ${first.worker_id}`);
+    const task_id = await submitShort();
+    await completed(task_id);
+    await logged(second, "completed", task_id);
+  });
+});
+
+describe("draining", () => {
+  /** A pool with two tasks. Its proof of the first does not end until the test calls `finish`, or the pool stops it. */
+  async function busy(drain_ms: number) {
+    const task_ids = [await submitShort(), await submitShort()];
+    const [begun, allowed] = [deferred<void>(), deferred<void>()];
+    const held: Prover = {
+      ...prover,
+      async prove(job, options) {
+        options?.signal?.addEventListener("abort", () => allowed.resolve());
+        begun.resolve();
+        await allowed.promise;
+        options?.signal?.throwIfAborted();
+        return prover.prove(job, options);
+      },
+    };
+    const started = startPool({ prover: held, drain_ms });
+    await begun.promise;
+    for (const task_id of task_ids) await logged(started, "assigned", task_id);
+    return { started, task_ids, finish: () => allowed.resolve() };
+  }
+
+  test("finishes the running proof, returns the waiting lease and removes the worker", async () => {
+    const { started, task_ids, finish } = await busy(30_000);
+    started.pool.drain();
+    // By the pool itself, at once, and not only by its removal.
+    await logged(started, "released", task_ids[1] ?? "");
+    finish();
+    await started.ended;
+    const [proved, waiting] = await Promise.all(task_ids.map((task_id) => taskOf(cluster, task_id)));
+    expect(proved).toMatchObject({ status: "completed", attempts_spent: 0 });
+    expect(waiting).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
+    expect((await new TestProver(cluster, started.worker_id).view()).status).toBe(404);
+    startPool();
+    await completed(task_ids[1] ?? "");
+  });
+
+  test("returns all leases without spending an attempt if there is no time to finish", async () => {
+    const { started, task_ids } = await busy(0);
+    started.pool.drain();
+    await started.ended;
+    for (const task_id of task_ids) {
+      expect(await taskOf(cluster, task_id)).toMatchObject({
+        status: "pending",
+        attempts_spent: 0,
+        losses: 0,
+      });
+      await logged(started, "released", task_id);
+    }
+    startPool();
+    for (const task_id of task_ids) await completed(task_id);
+  });
+
+  test("ends at once if the pool never reached a coordinator", async () => {
+    const asked = Promise.withResolvers<void>();
+    const nowhere: typeof fetch = () => {
+      asked.resolve();
+      return new Promise(() => {});
+    };
+    const { pool, ended } = startPool({ fetch: nowhere });
+    await asked.promise;
+    pool.drain();
+    // Before any timer or answer could come.
+    expect(await Promise.race([ended.then(() => "ended"), setImmediate("waits")])).toBe("ended");
+  });
+});

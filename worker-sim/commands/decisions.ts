@@ -1,0 +1,42 @@
+/** Decisions about long-running programs, as pure functions: when to restart one, and what switching circuits costs. */
+import type { FailureCause } from "../../src/state-machine/records.ts";
+
+const ERRORS_UNTIL_RESTART = 3;
+
+/**
+ * Whether to restart a long-running prover process after an error. Its state may be broken: a lost GPU context, for example, fails all later
+ * proofs.
+ */
+export function needsRestart(cause: FailureCause, errors_in_a_row: number): boolean {
+  return cause === "machine" || errors_in_a_row >= ERRORS_UNTIL_RESTART;
+}
+
+/**
+ * The proving times of a circuit. `first_ms` is that of a proof for which the prover had to load the proving key, and `later_ms` is that of a
+ * proof with the key already loaded.
+ */
+export interface Timings {
+  readonly first_ms?: number;
+  readonly later_ms?: number;
+}
+
+/**
+ * Estimates the time to load the proving key of each circuit that is not loaded: the time of its first proof minus that of a later proof. Until
+ * a later proof is timed, the whole first proof counts as loading. A circuit that was never proved gets the highest estimate. Returns undefined
+ * if no proof has been timed.
+ * @param recent the circuits that are loaded, followed by those of the waiting leases. The last `slots` distinct ones count as loaded
+ */
+export function changeCosts(
+  timings: ReadonlyMap<string, Timings>,
+  recent: readonly string[],
+  slots: number,
+): Record<string, number> | undefined {
+  const measured = new Map<string, number>();
+  for (const [circuit, { first_ms, later_ms = 0 }] of timings)
+    if (first_ms !== undefined) measured.set(circuit, Math.max(0, Math.round(first_ms - later_ms)));
+  if (measured.size === 0) return undefined;
+  const loaded = [...new Set(recent.toReversed())].slice(0, slots);
+  const others = [...timings.keys()].filter((circuit) => !loaded.includes(circuit));
+  const highest = Math.max(...measured.values());
+  return Object.fromEntries(others.map((circuit) => [circuit, measured.get(circuit) ?? highest]));
+}

@@ -1,0 +1,95 @@
+/**
+ * Guesses what a line on the stdout of a resident program means, for entries without `strict`. Released programs rely on these guesses,
+ * so they must not change. strict-response.ts has the rule for new programs.
+ */
+import { constants } from "node:os";
+import { objectsIn } from "../subprocess/json-in-log.ts";
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+export interface JobResponse {
+  /** The end that a command would have had. */
+  readonly failure?: {
+    readonly code: number | null;
+    readonly signal: string | null;
+    readonly stderr: string;
+    /** The program's own key, with which it says that it is another program than its circuit's. */
+    readonly program_vkey?: string;
+  };
+  /** The line may be a log line, and then the real answer is yet to come. */
+  readonly may_be_log?: boolean;
+  readonly undocumented?: boolean;
+}
+
+const LEVELS = ["level", "lvl", "severity"];
+const OF_RESULT = ["proof", "seal"];
+const OF_OUTCOME = ["error", "exit", "ok", "success"];
+/** Other languages' names for `error`. Loggers use them too. */
+const LIKE_ERROR = ["err", "errors", "exception"];
+/** Other languages' names for a child's exit code. */
+const LIKE_EXIT = ["exitcode", "exit_code", "returncode"];
+const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
+/** Python prints its own notation, and a shell script may not escape the quotes in a message. */
+const ERROR_IN_TEXT =
+  /["'](?:err|errors?|exception)["']\s*:\s*\[?["'][^"']|["'](?:ok|success)["']\s*:\s*false|["']status["']\s*:\s*["'](?:error|fail|failed|failure)["']/i;
+
+/** Returns undefined for a log line. */
+export function responseIn(line: string): JobResponse | undefined {
+  if (!line.startsWith("{")) return undefined;
+  const [written] = objectsIn(line);
+  if (written === undefined)
+    return ERROR_IN_TEXT.test(line)
+      ? { failure: { code: 1, signal: null, stderr: line } }
+      : { undocumented: true };
+  const object = Object.fromEntries(
+    Object.entries(written).map(([key, value]) => [key.toLowerCase(), value]),
+  );
+  const has = (names: readonly string[], fields = object): boolean => names.some((name) => name in fields);
+  const failing = Object.keys(written).flatMap((key) => (fails(key, written[key]) ? key.toLowerCase() : []));
+  const has_level = has(LEVELS, written);
+  // Loggers write these beside a level, for errors that the program survives.
+  const logged = has_level ? [...LIKE_ERROR, "status", ...("level" in written ? ["error"] : [])] : [];
+  const ends = failing.some((name) => !logged.includes(name)) || has([...OF_RESULT, "exit"]);
+  if (!ends && (has_level || ("msg" in written && !has(OF_OUTCOME)))) return undefined;
+  const field = ["error", ...LIKE_ERROR].find((name) => failing.includes(name)) ?? failing[0];
+  if (field !== undefined)
+    return {
+      failure: { ...failureOf(object, field), ...ownKeyIn(object) },
+      may_be_log: has([...LEVELS, "msg"]) && !has(["exit"]),
+    };
+  const undocumented = Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]);
+  const like_exit = LIKE_EXIT.find((name) => Number(object[name]));
+  if (!undocumented || like_exit === undefined) return { undocumented };
+  // A child may mean something else by 65, which would fail the task for good.
+  const exit = Number(object[like_exit]) === 65 ? 1 : object[like_exit];
+  return { failure: failureOf({ ...object, exit }, like_exit), may_be_log: true };
+}
+
+function fails(key: string, value: unknown): boolean {
+  const [name, json] = [key.toLowerCase(), JSON.stringify(value)];
+  if (name === "exit") return String(value) !== "0";
+  if (name === "ok" || name === "success") return /^(?:false|0|"false")$/i.test(json);
+  if (name === "status") return /^"(?:error|fail|failed|failure)"$/i.test(json);
+  if (name !== "error" && !LIKE_ERROR.includes(name)) return false;
+  // Go writes a value of its type `error` as {}. Under the documented name, that has always been an empty error.
+  return json === "{}" ? key !== "error" && name !== "errors" : !EMPTY_ERRORS.includes(json);
+}
+
+export function ownKeyIn({ program_vkey: key }: Fields): { readonly program_vkey?: string } {
+  return typeof key === "string" && /^0x[0-9a-f]{64}$/i.test(key) ? { program_vkey: key.toLowerCase() } : {};
+}
+
+export function failureOf(object: Fields, field: string): NonNullable<JobResponse["failure"]> {
+  const { [field]: value, exit, msg, message = msg } = object;
+  const text = typeof value === "string" ? value : JSON.stringify(value);
+  const said = typeof message === "string" ? `: ${message}` : ".";
+  const stderr =
+    field === "error" || LIKE_ERROR.includes(field)
+      ? text
+      : `The program responded with "${field}": ${text}${said}`;
+  const code = Number(exit);
+  // Python reports a child that a signal has ended with the negative number of that signal.
+  const [signal] = Object.entries(constants.signals).find(([, number]) => number === -code) ?? [];
+  if (signal !== undefined) return { code: null, signal, stderr };
+  return { code: Number.isInteger(code) && code >= 1 && code <= 255 ? code : 1, signal: null, stderr };
+}

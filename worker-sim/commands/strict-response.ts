@@ -1,0 +1,53 @@
+/** What a line on the stdout of a resident program means if its entry has `"strict": true`. Nothing is guessed. */
+import { type Fields, failureOf, type JobResponse, ownKeyIn } from "./lenient-response.ts";
+
+export interface StrictResponses {
+  /** Whether the object is a proof in the form of the circuit's system. */
+  isResult(object: Fields): boolean;
+  /** Called for a line that looks like JSON, but is no answer. */
+  onIgnored(): void;
+}
+
+/**
+ * Returns undefined for a log line.
+ * @param done if given, only a line that ends with this text is a success
+ */
+export function strictResponseIn(
+  line: string,
+  done: string | undefined,
+  { isResult, onIgnored }: StrictResponses,
+): JobResponse | undefined {
+  const object = objectOf(line);
+  const hasOnly = (...names: string[]) => Object.keys(object ?? {}).every((key) => names.includes(key));
+  const failure = object && failureIn(object);
+  if (failure !== undefined)
+    return { failure, may_be_log: done !== undefined || !hasOnly("error", "exit", "program_vkey") };
+  const succeeds =
+    done === undefined
+      ? object !== undefined && (hasOnly("error", "exit") || isResult(object))
+      : line.trimEnd().endsWith(done);
+  if (succeeds) return {};
+  if (/^\s*\{|\{\}\s*$/.test(line)) onIgnored();
+  return undefined;
+}
+
+/** An indented object is no answer, because it can be an item in a log of several lines. */
+function objectOf(line: string): Fields | undefined {
+  const text = line.replace(/^\uFEFF/, "");
+  try {
+    return text.startsWith("{") ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function failureIn(object: Fields): JobResponse["failure"] {
+  const { error = null, exit = 0 } = object;
+  if (error === null && exit === 0) return undefined;
+  const [field, value] = error === null ? ["exit", exit] : ["error", error];
+  const stderr =
+    typeof error === "string" && error !== ""
+      ? error
+      : `The program responded with "${field}": ${JSON.stringify(value)}.`;
+  return { ...failureOf(object, field), ...ownKeyIn(object), stderr };
+}

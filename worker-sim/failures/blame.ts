@@ -1,0 +1,81 @@
+/** Classifies a failure: whether the task or the machine caused it, and whether a retry can succeed. */
+import type { FailureCause } from "../../src/state-machine/records.ts";
+import { blamingText } from "./failure-reason.ts";
+
+/** The error codes of a prover that was terminated by SIGTERM, SIGINT or SIGHUP. Shells report a signal as 128 plus its number. */
+export const INTERRUPTED: readonly string[] = [
+  "killed-SIGTERM",
+  "killed-SIGINT",
+  "killed-SIGHUP",
+  "exit-143",
+  "exit-130",
+  "exit-129",
+];
+/** After these failures, no other attempt can succeed. */
+const FINAL: readonly string[] = [
+  "invalid-input",
+  "wrong-registration",
+  "wasm-mismatch",
+  "input-gone",
+  "envelope-unreadable",
+  "envelope-invalid",
+  "envelope-mismatch",
+  "result-to-missing",
+];
+const EX_TEMPFAIL = "exit-75";
+/** These error codes mean a lack of memory. SIGKILL (exit code 137) is included, because the kernel's OOM killer sends it. */
+const OF_MEMORY: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-137"];
+const OF_THE_MACHINE: readonly string[] = [
+  "unknown-circuit",
+  "key-mismatch",
+  "other-program",
+  "identity-missing",
+  "prover-crashed",
+  "files-missing",
+  "not-started",
+  "disk-limit",
+  // The program was built for another processor.
+  "killed-SIGILL",
+  "exit-132",
+  // 71 is EX_OSERR, 126 means that the program cannot be executed, and 127 that the program or a library is missing.
+  "exit-71",
+  "exit-126",
+  "exit-127",
+];
+/**
+ * Matches how C, C++, Rust, Go, Node, Python, CUDA and SP1 report a lack of memory. It does not match a failed assertion inside `malloc`,
+ * which means that the program has corrupted its heap.
+ */
+const NO_MEMORY =
+  /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|executor process was killed externally|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
+const NO_DISK_OR_GPU =
+  /no space left|disk quota exceeded|no CUDA.{0,10}(?:device|GPU)|CUDA_?Error_?No_?Device|no NVIDIA driver|CUDA driver version is insufficient/i;
+
+export interface Blame {
+  /** Whose fault the failure is. Only a fault of the task counts against the task's `max_attempts`. */
+  readonly cause: FailureCause;
+  readonly lacks?: "memory";
+  /** Whether the task may succeed elsewhere or later. */
+  readonly retryable: boolean;
+}
+
+/**
+ * Whose fault a failure is.
+ * @param output what the prover has printed. Only its fatal error is searched for signs of a machine fault, or its last lines if it has none
+ * @param stated the cause, if the prover knows it
+ */
+export function blame(code: string, output: string, stated?: FailureCause): Blame {
+  const text = blamingText(output);
+  const memory = OF_MEMORY.includes(code) || NO_MEMORY.test(text);
+  const cause = stated ?? causeOf(code, memory || NO_DISK_OR_GPU.test(text));
+  const retryable = cause !== "task" || !FINAL.includes(code);
+  return { cause, retryable, ...(cause === "machine" && memory && { lacks: "memory" }) };
+}
+
+function causeOf(code: string, shortage: boolean): FailureCause {
+  if (FINAL.includes(code)) return "task";
+  // A command that runs until its time limit has survived any shortage that it has printed.
+  if (code === "timed-out") return "task";
+  if (code === EX_TEMPFAIL || INTERRUPTED.includes(code)) return "transient";
+  return shortage || OF_THE_MACHINE.includes(code) ? "machine" : "task";
+}

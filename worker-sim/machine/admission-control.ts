@@ -1,0 +1,248 @@
+/**
+ * Admission control for what the workers of a pool share: the memory, and the number of proofs that may run at a time.
+ *
+ * A proof reserves its memory before it starts. Proofs with the same loaded key reserve that key once. Proofs are admitted in FIFO
+ * order, so that small ones cannot starve a large one.
+ */
+import { EventEmitter, once } from "node:events";
+import { totalmem } from "node:os";
+import { cgroupMemoryLimit } from "../../process/cgroup.ts";
+import { lockOneOf } from "./locks.ts";
+import { ProverError } from "../failures/prover-error.ts";
+
+/** By default, the pool may use this share of the memory. The rest is for the operating system and for external prover commands. */
+const USABLE_SHARE = 0.8;
+
+/** Returns the machine's memory in bytes, or the cgroup's limit if that is lower. */
+export function presentMemory(): number {
+  return Math.min(totalmem(), cgroupMemoryLimit(), process.constrainedMemory() || Infinity);
+}
+
+export interface MachineLimits {
+  readonly max_proofs?: number | undefined;
+  /** The memory for the pool's process. The default is most of what the machine or the cgroup has. */
+  readonly memory_gb?: number | undefined;
+  /** The address space that is left for proofs under a limit on virtual memory (`ulimit -v`). */
+  readonly address_bytes?: number | undefined;
+}
+
+export function allowedMemory({ memory_gb }: MachineLimits): number {
+  return memory_gb === undefined ? USABLE_SHARE * presentMemory() : memory_gb * 1e9;
+}
+
+/** The memory that one proof needs. */
+export interface Demand {
+  /** The memory that this proof needs for itself, without a proving key that it shares with other proofs. */
+  readonly bytes: number;
+  /** Set if the built-in prover makes the proof. */
+  readonly built_in?: {
+    /** Proofs with the same path share one loaded key. */
+    readonly zkey: string;
+    readonly key_bytes: number;
+    /** The total memory that snarkjs needs if the built-in prover fails and snarkjs repeats the proof. It replaces `bytes` and `key_bytes`. */
+    readonly fallback_bytes: number;
+  };
+  /** Set while snarkjs repeats a proof. */
+  readonly is_fallback?: boolean;
+}
+
+export const NO_DEMAND: Demand = { bytes: 0 };
+
+export interface Reservation {
+  /**
+   * Releases the built-in prover's memory, and waits for the memory that snarkjs needs to repeat the proof. Does nothing for other provers.
+   * @throws {ProverError} if snarkjs needs more memory than the pool has
+   */
+  fallBack(): Promise<void>;
+  /** Releases the memory while this proof waits for other proofs. Those may need the memory, so keeping it could deadlock. */
+  suspend(): void;
+  /** Waits for the memory that `suspend` has given up, if any. */
+  resume(): Promise<void>;
+  leave(): void;
+}
+
+const size = (bytes: number): string => {
+  const [unit, name] = bytes < 1e9 ? [1e6, "MB"] : [1e9, "GB"];
+  return `${Number((bytes / unit).toPrecision(3))} ${name}`;
+};
+
+/** Emits `change` when there may be room for another proof. */
+export class Machine extends EventEmitter<{ change: [] }> {
+  readonly max_proofs: number | undefined;
+  readonly memory_bytes: number;
+  /** The name of the setting that limits the memory, for error messages. */
+  readonly #setting: string;
+  readonly #fixed_bytes: number;
+  readonly #address_bytes: number;
+  /** The memory that each admitted proof holds now. */
+  readonly #held = new Map<symbol, Demand>();
+  readonly #keys = new Set<string>();
+  #bytes = 0;
+  #proofs = 0;
+  #largest_fallback_bytes = 0;
+  #protectedBytes = () => 0;
+  readonly #waiting: symbol[] = [];
+  /**
+   * Admitted proofs that have released their memory and wait for memory again. They go before the new proofs in `#waiting`, which could
+   * otherwise deadlock: the admitted proofs still count against `max_proofs`.
+   */
+  readonly #regaining: symbol[] = [];
+
+  /** @param fixed_bytes the memory that the process and its threads use while no proof runs */
+  constructor({ max_proofs, memory_gb, address_bytes = Infinity }: MachineLimits = {}, fixed_bytes = 0) {
+    super();
+    this.setMaxListeners(0);
+    this.max_proofs = max_proofs;
+    const memory_bytes = allowedMemory({ memory_gb });
+    this.memory_bytes = Math.min(memory_bytes, fixed_bytes + address_bytes);
+    this.#setting = this.memory_bytes < memory_bytes ? "ulimit -v" : "MEMORY_GB";
+    this.#fixed_bytes = fixed_bytes;
+    this.#address_bytes = address_bytes;
+  }
+
+  /** The memory that is not reserved. It is negative while a proof that does not fit runs alone. */
+  get spare_bytes(): number {
+    return this.memory_bytes - this.#fixed_bytes - this.#bytes;
+  }
+
+  /** The memory that even the largest fallback leaves when it runs alone, among the circuits that have been proved so far. */
+  get bytes_beside_fallback(): number {
+    return this.memory_bytes - this.#fixed_bytes - this.#largest_fallback_bytes;
+  }
+
+  /**
+   * Keeps fallbacks from taking this much of the unreserved memory, because any client can cause them. A fallback waits for other proofs to
+   * end instead, and new proofs start beside it only if they leave that memory too.
+   */
+  protect(protectedBytes: () => number): void {
+    this.#protectedBytes = protectedBytes;
+  }
+
+  /** Returns how many more proofs with this demand could start now, within the memory and `max_proofs`. */
+  room(demand: Demand): number {
+    return Math.min(this.#fitting(demand), (this.max_proofs ?? Infinity) - this.#proofs);
+  }
+
+  #fitting({ bytes, built_in, is_fallback }: Demand): number {
+    const key_bytes = built_in === undefined || this.#keys.has(built_in.zkey) ? 0 : built_in.key_bytes;
+    const has_fallback = is_fallback || [...this.#held.values()].some((held) => held.is_fallback);
+    const usable_bytes = this.spare_bytes - key_bytes - (has_fallback ? this.#protectedBytes() : 0);
+    const fitting = bytes === 0 ? Infinity : Math.floor(usable_bytes / bytes);
+    return Math.max(fitting, this.#bytes === 0 ? 1 : 0);
+  }
+
+  /** @throws {ProverError} if the proof needs so much memory that trying it would get the whole pool killed, with its other proofs */
+  assertFits({ bytes, built_in }: Demand): void {
+    const needed = bytes + (built_in?.key_bytes ?? 0);
+    // The estimates for other provers are generous, so they may be up to twice the limit. The estimate for the built-in prover is accurate, so
+    // it must also fit in the memory that the machine really has. No proof can exceed the limit on addresses.
+    const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
+    if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes, this.#address_bytes)) return;
+    throw new ProverError("out-of-memory", this.#refusal(needed));
+  }
+
+  #refusal(needed: number): string {
+    const proof = `a proof needs about ${size(needed)}`;
+    if (needed > this.#address_bytes)
+      return `${proof}, but this pool has ${size(this.#address_bytes)} (ulimit -v). Raise that limit, or lower CONCURRENCY and PROOF_CORES`;
+    const figures = `${proof} and the pool itself ${size(this.#fixed_bytes)}, but this pool has ${size(this.memory_bytes)} (${this.#setting})`;
+    if (needed + this.#fixed_bytes <= presentMemory()) return `${figures}. Raise MEMORY_GB`;
+    return needed < USABLE_SHARE * presentMemory()
+      ? `${figures}. Lower CONCURRENCY and PROOF_CORES, or give the machine or container more memory`
+      : `${figures}. Give the machine or container more memory`;
+  }
+
+  /** Waits until the proof may start, and reserves its memory. An abort of `signal` also ends a later wait in `fallBack` or `resume`. */
+  async enter(demand: Demand, signal: AbortSignal): Promise<Reservation> {
+    this.assertFits(demand);
+    if (demand.bytes === 0 && this.max_proofs === undefined)
+      return { async fallBack() {}, suspend() {}, async resume() {}, leave() {} };
+    const { fallback_bytes = 0 } = demand.built_in ?? {};
+    if (this.#mayFallBack(fallback_bytes))
+      this.#largest_fallback_bytes = Math.max(this.#largest_fallback_bytes, fallback_bytes);
+    const ticket = Symbol();
+    let unlock: (() => void) | undefined;
+    const leave = () => {
+      unlock?.();
+      this.#proofs--;
+      this.#hold(ticket, undefined);
+    };
+    this.#waiting.push(ticket);
+    try {
+      while (this.#waiting[0] !== ticket || this.room(demand) < 1) await once(this, "change", { signal });
+      this.#proofs++;
+      try {
+        // Locks enforce `max_proofs` across the pools of this machine. The lock is taken before the memory is reserved. Otherwise two pools
+        // could deadlock: in each, a proof that holds a lock would wait for memory that a proof without a lock has reserved.
+        const locks = Array.from({ length: this.max_proofs ?? 0 }, (_, index) => `proof-${index}`);
+        if (locks.length > 0) unlock = await lockOneOf(locks, signal);
+        while (this.#regaining.length > 0 || this.#fitting(demand) < 1)
+          await once(this, "change", { signal });
+      } catch (error) {
+        leave();
+        throw error;
+      }
+      this.#hold(ticket, demand);
+      return {
+        leave,
+        fallBack: () => this.#fallBack(ticket, signal),
+        suspend: () => this.#hold(ticket, undefined),
+        resume: async () => {
+          if (!this.#held.has(ticket)) await this.#regain(ticket, demand, signal);
+        },
+      };
+    } finally {
+      this.#waiting.splice(this.#waiting.indexOf(ticket), 1);
+      this.emit("change");
+    }
+  }
+
+  #mayFallBack(bytes: number): boolean {
+    return this.#fixed_bytes + bytes <= this.memory_bytes;
+  }
+
+  /**
+   * Reserves the memory for repeating a proof with snarkjs. Unlike a first try, this may never exceed the memory limit, because any client can
+   * cause such a repeat by submitting a wrong witness.
+   */
+  async #fallBack(ticket: symbol, signal: AbortSignal): Promise<void> {
+    const bytes = this.#held.get(ticket)?.built_in?.fallback_bytes;
+    if (bytes === undefined) return;
+    if (!this.#mayFallBack(bytes)) {
+      throw new ProverError(
+        "no-proof",
+        `the built-in prover found no valid proof, so the witness probably does not satisfy the proving key. To confirm that with snarkjs, this pool would need about ${size(this.#fixed_bytes + bytes)}, but it has ${size(this.memory_bytes)} (${this.#setting})`,
+      );
+    }
+    await this.#regain(ticket, { bytes, is_fallback: true }, signal);
+  }
+
+  /** Replaces an admitted proof's memory reservation with `demand`. It waits for that memory ahead of all new proofs. */
+  async #regain(ticket: symbol, demand: Demand, signal: AbortSignal): Promise<void> {
+    this.#regaining.push(ticket);
+    try {
+      // The old reservation is released first. Two proofs that each kept their memory while waiting for more could deadlock.
+      this.#hold(ticket, undefined);
+      while (this.#regaining[0] !== ticket || this.#fitting(demand) < 1)
+        await once(this, "change", { signal });
+      this.#hold(ticket, demand);
+    } finally {
+      this.#regaining.splice(this.#regaining.indexOf(ticket), 1);
+      this.emit("change");
+    }
+  }
+
+  #hold(ticket: symbol, demand: Demand | undefined): void {
+    if (demand === undefined) this.#held.delete(ticket);
+    else this.#held.set(ticket, demand);
+    this.#keys.clear();
+    this.#bytes = 0;
+    for (const { bytes, built_in } of this.#held.values()) {
+      this.#bytes += bytes;
+      if (built_in === undefined || this.#keys.has(built_in.zkey)) continue;
+      this.#keys.add(built_in.zkey);
+      this.#bytes += built_in.key_bytes;
+    }
+    this.emit("change");
+  }
+}

@@ -1,0 +1,55 @@
+/** Asks the cluster which circuits have tasks, for a pool that cannot offer all of its circuits at once. The overview wakes no idle cluster. */
+import type { Client } from "../../../src/client/index.ts";
+
+export interface Waiting {
+  /** How long the oldest due task has waited. */
+  readonly waited_ms: number;
+  /** Whether other workers can take all of these tasks. */
+  readonly has_provers: boolean;
+}
+
+export interface CircuitDemand {
+  /** The circuits that have due tasks. */
+  readonly waiting: ReadonlyMap<string, Waiting>;
+  /** More circuits have tasks than the overview lists. */
+  readonly is_partial: boolean;
+}
+
+/** If the overview is partial, each reading looks up the tasks of this many other circuits. */
+const LOOKUPS_MAX = 10;
+
+/** The returned function takes the circuits that the pool does not offer. It returns `hidden` if the cluster does not tell this token. */
+export function demandReader(
+  client: Client,
+  signal: AbortSignal,
+): (unoffered: readonly string[]) => Promise<CircuitDemand | "hidden"> {
+  const options = { signal, retry_for_ms: 0 };
+  let turn = 0;
+  return async (unoffered) => {
+    const { source, now, circuits, circuits_omitted } = await client.overview(options);
+    const waiting = new Map<string, Waiting>();
+    if (source === undefined) return { waiting, is_partial: false };
+    if (circuits === undefined) return "hidden";
+    const since = (time: string) => Date.parse(now) - Date.parse(time);
+    for (const [name, { waiting_since, paused, provers, unmatched, repair }] of Object.entries(circuits))
+      if (waiting_since !== undefined && !paused)
+        waiting.set(name, {
+          waited_ms: since(waiting_since),
+          has_provers: provers > 0 && !unmatched && !repair,
+        });
+    // The overview lists the busiest circuits, so it has omitted no task if it also lists an idle circuit.
+    const is_partial =
+      circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
+    const unlisted = is_partial ? unoffered.filter((name) => !Object.hasOwn(circuits, name)) : [];
+    for (let left = Math.min(LOOKUPS_MAX, unlisted.length); left > 0; left--) {
+      const circuit = unlisted[turn++ % unlisted.length] ?? "";
+      const [task] = (await client.tasks.list({ ...options, circuit, status: "pending", limit: 1 })).items;
+      if (task !== undefined && !task.paused)
+        waiting.set(circuit, {
+          waited_ms: since(task.created_at),
+          has_provers: task.waiting?.for === "turn",
+        });
+    }
+    return { waiting, is_partial };
+  };
+}

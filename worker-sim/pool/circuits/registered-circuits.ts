@@ -1,0 +1,168 @@
+/** Follows the circuits that operators register while the pool runs, and their tasks if the pool cannot offer all circuits at once. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { backoff } from "../../../src/client/backoff.ts";
+import { askedPause } from "../../../src/client/errors.ts";
+import type { Client } from "../../../src/client/index.ts";
+import { ClientError } from "../../../src/client/index.ts";
+import { pagesOf } from "../../../src/client/pages.ts";
+import { noop } from "../../../src/proofs/noop/circuit.ts";
+import { mayUseCircuit } from "../../../src/state-machine/owners.ts";
+import { type RegisteredCircuit, registeredCircuit } from "../../prover/downloads/registered-circuit.ts";
+import { demandReader } from "./circuit-demand.ts";
+import { ServedCircuits, type ServedOptions } from "./served-circuits.ts";
+
+const READ_EVERY_MS = 10_000;
+
+export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeouts"> {
+  readonly client: Client;
+  /** The circuits that the pool has built in or was told to prove. It logs those that its token excludes, or that the cluster lacks. */
+  readonly wanted?: readonly string[];
+  /** Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of circuits has changed. */
+  readonly messages: () => number;
+  /** Returns a promise for the cluster's next WebSocket message, or undefined while no socket is open. The list of circuits is then polled. */
+  readonly nextMessage: () => Promise<void> | undefined;
+  /** The least time from a successful read of the list to the next read; 10 s by default. A failed read can be retried sooner. */
+  readonly read_every_ms?: number;
+}
+
+/** Runs until `signal` is aborted. */
+export async function followCircuits(options: FollowOptions): Promise<void> {
+  const { read_every_ms = READ_EVERY_MS } = options;
+  const timeouts = { idle_ms: read_every_ms / 5, turn_ms_min: 3 * read_every_ms };
+  const served = new ServedCircuits({ ...options, pause_ms: read_every_ms, timeouts });
+  await Promise.all([
+    followList(served, options, read_every_ms),
+    followDemand(served, options, timeouts.idle_ms),
+  ]);
+}
+
+async function followDemand(
+  served: ServedCircuits,
+  { client, signal }: FollowOptions,
+  every_ms: number,
+): Promise<void> {
+  const read = demandReader(client, signal);
+  let pause_ms = every_ms;
+  for (;;) {
+    await sleep(pause_ms, undefined, { signal }).catch(() => {});
+    if (signal.aborted) return;
+    pause_ms = every_ms;
+    const { dormant } = served;
+    if (dormant.length === 0) continue;
+    try {
+      const demand = await read(dormant);
+      await (demand === "hidden" ? served.reportDormant() : served.meet(demand));
+    } catch (error) {
+      if (signal.aborted) return;
+      // The pool's other requests log an outage.
+      if (!(error instanceof ClientError)) throw error;
+      pause_ms = Math.max(every_ms, askedPause(error) ?? 0);
+    }
+  }
+}
+
+async function followList(
+  served: ServedCircuits,
+  options: FollowOptions,
+  read_every_ms: number,
+): Promise<void> {
+  const { client, log, signal, messages, nextMessage, wanted = [] } = options;
+  let reported_limit: string | undefined;
+  function reportLimit(circuits: readonly string[] | undefined): void {
+    const limited_to = circuits?.join(",");
+    if (limited_to === reported_limit) return;
+    reported_limit = limited_to;
+    if (circuits === undefined) return;
+    const excluded = wanted.filter((name) => !mayUseCircuit(name, { circuits })).join(",");
+    if (excluded === "") log("the token is limited to some circuits", { limited_to });
+    else
+      log(
+        "the token excludes circuits that this pool could prove. To include them, rotate the token with different --circuits and restart the pool",
+        { excluded, limited_to },
+        "warn",
+      );
+  }
+
+  let reported_unknown = "";
+  function reportUnknown(names: ReadonlySet<string>, circuits: readonly string[] | undefined): void {
+    const isAllowed = (name: string): boolean => circuits === undefined || mayUseCircuit(name, { circuits });
+    // Every pool can prove the circuit for load tests, which most clusters turn off.
+    const unknown = wanted
+      .filter((name) => name !== noop.name && isAllowed(name) && !names.has(name))
+      .join(",");
+    if (unknown !== "" && unknown !== reported_unknown)
+      log("the pool's settings list circuits that the cluster does not have yet", { unknown });
+    reported_unknown = unknown;
+  }
+
+  let is_connected = false;
+  async function look(): Promise<void> {
+    const { listed, limited_to, all_names } = await registeredCircuits(client, signal);
+    if (!is_connected) log("connected", { listed: listed.length });
+    is_connected = true;
+    reportLimit(limited_to);
+    reportUnknown(all_names, limited_to);
+    await served.follow(listed);
+  }
+
+  /** Waits until the cluster signals a change or a failed download is due for a retry. Polling the list would keep waking an idle cluster. */
+  async function changed(seen: number): Promise<void> {
+    while (!signal.aborted && messages() === seen && Date.now() < served.retry_at) {
+      const next = nextMessage();
+      if (next === undefined) return;
+      // A download can fail during this wait, which brings the next retry forward.
+      const wait_ms = Math.min(served.retry_at - Date.now(), 3 * read_every_ms);
+      const over = new AbortController();
+      const timer = sleep(wait_ms, undefined, { signal: AbortSignal.any([signal, over.signal]) });
+      await Promise.race([next, timer.catch(() => {})]);
+      over.abort();
+    }
+  }
+
+  let failures = 0;
+  while (!signal.aborted) {
+    const seen = messages();
+    try {
+      await look();
+      failures = 0;
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof ClientError)) throw error;
+      log("couldn't fetch the list of circuits", { code: error.code, error: error.message }, "warn");
+      const pause_ms = backoff(failures++, {
+        first_ms: 500,
+        max_ms: read_every_ms,
+        retry_after_ms: askedPause(error),
+      });
+      await sleep(pause_ms, undefined, { signal }).catch(() => {});
+      continue;
+    }
+    await sleep(read_every_ms, undefined, { signal }).catch(() => {});
+    await changed(seen);
+  }
+}
+
+async function registeredCircuits(
+  client: Client,
+  signal: AbortSignal,
+): Promise<{
+  readonly listed: readonly RegisteredCircuit[];
+  readonly limited_to: readonly string[] | undefined;
+  /** These include the built-in circuits. */
+  readonly all_names: ReadonlySet<string>;
+}> {
+  const all_names = new Set<string>();
+  let limited_to: readonly string[] | undefined;
+  const found: RegisteredCircuit[] = [];
+  for await (const page of pagesOf((from) =>
+    client.circuits.list({ signal, retry_for_ms: 0, inputs: true, ...from }),
+  )) {
+    for (const item of page.items) {
+      all_names.add(item.name);
+      const parsed = registeredCircuit.safeParse(item);
+      if (parsed.success) found.push(parsed.data);
+    }
+    limited_to = page.limited_to;
+  }
+  return { listed: found, limited_to, all_names };
+}

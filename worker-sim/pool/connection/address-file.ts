@@ -1,0 +1,87 @@
+/** Keeps the addresses that a pool has learned in a file. Each set of configured addresses has its own file, so pools can share a folder. */
+import { createHash, randomUUID } from "node:crypto";
+import { constants, mkdir, open, rename, rm, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import * as z from "zod";
+import type { PoolLog } from "../../log.ts";
+
+const BYTES_MAX = 64 * 1_024;
+
+const learned = z.object({
+  founding_id: z.string(),
+  /** The addresses for clients, by the name and peer address of their member. */
+  members: z.record(z.string(), z.array(z.string()).readonly()),
+});
+export type Learned = z.output<typeof learned>;
+
+export interface AddressFile {
+  /** Resolves with undefined if there is no usable file. */
+  read(): Promise<Learned | undefined>;
+  /** Never rejects. With undefined, it deletes the file. */
+  write(value: Learned | undefined): Promise<void>;
+}
+
+async function readOwn(path: string): Promise<Learned> {
+  const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  try {
+    const stats = await file.stat();
+    // The file decides where the token goes, and other users may be able to write to its folder.
+    if (process.getuid !== undefined && (stats.uid !== process.getuid() || (stats.mode & 0o002) !== 0))
+      throw new Error("another user can change it");
+    if (!stats.isFile() || stats.size > BYTES_MAX)
+      throw new Error("it is too large, or isn't a regular file");
+    return learned.parse(JSON.parse(await file.readFile("utf8")));
+  } finally {
+    await file.close();
+  }
+}
+
+/** Unlike `writeWhole`, this keeps neither the owner of an old file nor a link in its place. */
+async function replace(path: string, text: string): Promise<void> {
+  const partial = `${path}.${randomUUID()}`;
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  try {
+    await writeFile(partial, text, { flag: "wx", mode: 0o600, flush: true });
+    await rename(partial, path);
+  } finally {
+    await rm(partial, { force: true });
+  }
+}
+
+export function openAddressFile(directory: string, configured: readonly string[], log: PoolLog): AddressFile {
+  const hash = createHash("sha256").update(configured.toSorted().join()).digest("hex");
+  const path = join(directory, `addresses-${hash.slice(0, 16)}.json`);
+  let writing = Promise.resolve();
+  let is_failing = false;
+
+  async function write(value: Learned | undefined): Promise<void> {
+    try {
+      if (value === undefined) return await rm(path, { force: true });
+      // Another pool may have replaced the file, or a cleaner may have deleted it.
+      const text = JSON.stringify(value);
+      if (text !== JSON.stringify(await readOwn(path).catch(() => undefined))) await replace(path, text);
+      is_failing = false;
+    } catch (error) {
+      if (!is_failing)
+        log(
+          "a restart would lose the learned addresses. Set SPOOL_DIR to a writable directory",
+          { error: String(error) },
+          "warn",
+        );
+      is_failing = true;
+    }
+  }
+
+  return {
+    read: () =>
+      readOwn(path).catch((error: NodeJS.ErrnoException) => {
+        const reason = error instanceof z.ZodError ? "its format isn't recognized" : error.message;
+        if (error.code !== "ENOENT") log("ignoring the file of learned addresses", { path, reason }, "warn");
+        return undefined;
+      }),
+    write(value) {
+      writing = writing.then(() => write(value));
+      return writing;
+    },
+  };
+}

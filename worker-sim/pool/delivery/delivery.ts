@@ -1,0 +1,314 @@
+/**
+ * Sends results, failures and releases to the cluster. A proof may have cost hours, so each request is repeated until the cluster accepts
+ * or refuses it, however long there is no leader or no network. The requests name their lease, which makes them idempotent.
+ */
+
+import { createHash } from "node:crypto";
+import { stat } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Completed, CompletionRequest, FailureRequest, LeaseOffer } from "../../../src/api/workers.ts";
+import { backoff } from "../../../src/client/backoff.ts";
+import { deferred } from "../../../src/client/deferred.ts";
+import { askedPause } from "../../../src/client/errors.ts";
+import {
+  type Client,
+  ClientError,
+  type StoredFile,
+  type TransferOptions,
+} from "../../../src/client/index.ts";
+import { tarOf } from "../../results/tar.ts";
+import { afterRefusal } from "../decisions.ts";
+import type { PoolLog } from "../../log.ts";
+import { type Finished, KEPT_MS, type Left, type Spool } from "./spool.ts";
+
+/** How long the HTTP client retries a request by itself. After each such round, the pool logs a warning and starts the request again. */
+const ROUND_MS = 30_000;
+/** The first round of retries is shorter, so that the task's status soon shows why its result is late. It still outlasts a leader election. */
+const FIRST_ROUND_MS = 3_000;
+/** This many results that an earlier run has left on disk are sent concurrently, so that one without an answer does not block the others. */
+const SPOOLED_AT_ONCE = 8;
+/** The backoff for polling a cluster that is being restored from a backup, until it has imported the lease of a finished result. */
+const KEPT_PAUSES = { first_ms: 500, max_ms: 300_000 };
+
+interface Repeating {
+  /** An abort of this signal interrupts the backoff and stops the retries. */
+  readonly cancelled?: AbortSignal | undefined;
+  /** Called with the error message after each failed round of retries. */
+  readonly onTrouble?: ((reason: string) => void) | undefined;
+}
+
+/** Repeats `attempt` until it succeeds, is refused for good, or `signal` is aborted. */
+export async function untilDefinite<Answer>(
+  what: string,
+  log: PoolLog,
+  signal: AbortSignal,
+  attempt: (options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) => Promise<Answer>,
+  { cancelled = signal, onTrouble }: Repeating = {},
+): Promise<Answer> {
+  for (let failures = 0; ; failures++) {
+    try {
+      return await attempt({ signal, retry_for_ms: failures === 0 ? FIRST_ROUND_MS : ROUND_MS });
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!(error instanceof ClientError) || afterRefusal(error.code, true) !== "repeat") throw error;
+      log(`${what} hasn't been acknowledged yet`, { code: error.code, error: error.message }, "warn");
+      onTrouble?.(error.message);
+      const pause_ms = backoff(failures, { first_ms: 500, retry_after_ms: askedPause(error) });
+      await sleep(pause_ms, undefined, { signal: AbortSignal.any([signal, cancelled]) });
+    }
+  }
+}
+
+export type Delivered =
+  | { readonly type: "completed"; readonly answer: Completed }
+  /** The cluster is being restored from a backup, and does not know the lease. It may still import the lease, so the pool keeps the result. */
+  | { readonly type: "kept"; readonly import_age_ms: number | undefined }
+  | { readonly type: "refused"; readonly code: string; readonly message: string; readonly sent: boolean };
+
+export interface Delivery {
+  readonly client: Client;
+  readonly worker_id: string;
+  readonly boot_id: string;
+  readonly log: PoolLog;
+  readonly signal: AbortSignal;
+}
+
+type Sender = Pick<Delivery, "client" | "log" | "signal">;
+
+/**
+ * Uploads a result that is a file or a folder. All tries use the same idempotency key, even after a restart. Otherwise each repeat would add a
+ * hold (a reference that protects an upload from deletion), and the file would stay in the store after its task is deleted.
+ * @throws {ClientError}
+ */
+async function uploadResult(
+  { files }: Client,
+  lease_id: string,
+  path: string,
+  options: TransferOptions,
+): Promise<StoredFile> {
+  const idempotency_key = createHash("sha256").update(lease_id).digest("hex");
+  try {
+    const source = (await stat(path)).isDirectory() ? await tarOf(path) : path;
+    return await files.upload(source, { ...options, idempotency_key }).catch((error: ClientError) => {
+      if (error.code !== "file-not-found" && error.code !== "idempotency-key-reused") throw error;
+      return files.upload(source, options);
+    });
+  } catch (cause) {
+    if (cause instanceof ClientError || options.signal?.aborted) throw cause;
+    // A missing file is final: another pool that shares the directory may have delivered and removed it. Other disk errors may be temporary.
+    const retryable = (cause as NodeJS.ErrnoException).code !== "ENOENT";
+    const message = `the result cannot be read: ${cause}`;
+    throw new ClientError({
+      code: retryable ? "internal" : "invalid-request",
+      status: 0,
+      message,
+      retryable,
+      cause,
+    });
+  }
+}
+
+interface Completing extends Repeating {
+  /** Returns a request for the next task, which is sent along with the completion to save a round trip. */
+  readonly next?: () => CompletionRequest["next"];
+  readonly peak_memory_bytes?: number | undefined;
+}
+
+export async function deliverProof(
+  { client, log, signal }: Sender,
+  { worker_id, lease_id, founding_id, proof, public_inputs, duration_ms, calculator, output }: Finished,
+  { next, peak_memory_bytes, ...repeating }: Completing = {},
+): Promise<Delivered> {
+  const { cancelled = signal } = repeating;
+  // A zkVM program has no public inputs, because its output is part of the proof. The field is then omitted.
+  const completion = { worker_id, proof, duration_ms, ...(public_inputs.length > 0 && { public_inputs }) };
+  let tries = 0;
+  async function attempt(options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) {
+    if (output !== undefined) {
+      // No heartbeats cover a result that an earlier run has left on disk, so the pool is not told when its task ends. To avoid useless
+      // uploads, each retry first sends a completion with a made-up file id. The cluster checks the task before the file, so it answers with a
+      // final error if the task has ended.
+      if (tries++ > 0 && repeating.cancelled === undefined) {
+        const nothing = { worker_id, proof: { file_id: crypto.randomUUID() } };
+        await client.workers.complete(lease_id, nothing, options).catch((error: ClientError) => {
+          if (error.code !== "file-not-found" && error.code !== "proof-mismatch") throw error;
+        });
+      }
+      const upload = { ...options, signal: AbortSignal.any([signal, cancelled]) };
+      completion.proof = { file_id: (await uploadResult(client, lease_id, output, upload)).file_id };
+    }
+    // This request is not cancelled: it may itself have ended the task, and its answer brings the next lease.
+    return client.workers.complete(
+      lease_id,
+      { ...completion, calculator, peak_memory_bytes, next: next?.() },
+      options,
+    );
+  }
+  try {
+    return {
+      type: "completed",
+      answer: await untilDefinite("a completion", log, signal, attempt, repeating),
+    };
+  } catch (error) {
+    signal.throwIfAborted();
+    // A restored cluster can need the result even if the task has ended in the cluster before it.
+    if (
+      error instanceof ClientError &&
+      afterRefusal(error.code, error.founding_id === founding_id) === "keep"
+    )
+      return { type: "kept", import_age_ms: error.import_age_ms };
+    if (cancelled.aborted)
+      return {
+        type: "refused",
+        code: "lease-superseded",
+        message: "the task has already finished",
+        sent: true,
+      };
+    if (!(error instanceof ClientError)) throw error;
+    return { type: "refused", code: error.code, message: error.message, sent: error.status !== 0 };
+  }
+}
+
+/**
+ * Delivers a result from the spool (the directory of undelivered results) whose lease this pool does not hold. Returns whether that has
+ * completed the task. It never rejects: a result that gets no answer stays on disk for the pool's next start.
+ */
+async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<boolean> {
+  const { log, signal } = sender;
+  const { task_id, lease_id } = result;
+  try {
+    if (result.foreign && !isKnown(await askForLease(sender, result))) return false;
+    const delivered = await deliverProof(sender, result);
+    if (delivered.type === "kept") {
+      keep(sender, spool, result, delivered);
+      return false;
+    }
+    // The request never left this process, for example because no header can carry the token.
+    if (delivered.type === "refused" && !delivered.sent) throw new Error(delivered.message);
+    await spool.remove(result);
+    const fields = { task_id, lease_id, spooled: "yes" };
+    if (delivered.type === "completed") log("completed", fields);
+    else log("proof not accepted", { ...fields, code: delivered.code, error: delivered.message });
+    return delivered.type === "completed";
+  } catch (error) {
+    if (!signal.aborted) log("spooled proof not delivered", { task_id, error: String(error) }, "warn");
+    return false;
+  }
+}
+
+/**
+ * Keeps a result whose lease the cluster does not know, because the cluster is being restored from a backup. The pool polls, and delivers the
+ * result when the cluster has imported the lease or grants this pool the task again.
+ */
+export function keep(sender: Sender, spool: Spool, result: Finished, refusal: Delivered): void {
+  const { log, signal } = sender;
+  const { task_id, lease_id } = result;
+  const kept = { ...result, foreign: false, imported_at: importedAt(refusal) };
+  log(
+    "proof kept: the cluster was restored or recreated, and doesn't know its lease yet",
+    { task_id, lease_id },
+    "warn",
+  );
+  spool.kept.set(task_id, kept);
+  async function ask(): Promise<void> {
+    for (let tries = 0; tries * KEPT_PAUSES.max_ms < KEPT_MS; tries++) {
+      await sleep(backoff(tries, KEPT_PAUSES), undefined, { signal, ref: false });
+      const answer = await askForLease(sender, kept);
+      if (spool.kept.get(task_id) !== kept) return;
+      kept.imported_at = importedAt(answer);
+      if (!isKnown(answer)) continue;
+      spool.kept.delete(task_id);
+      // The cluster may now hand the imported lease to this pool. Recording the delivery keeps the pool from proving that task again.
+      const redelivery = { result: kept, completed: deliverLeft(sender, spool, kept) };
+      spool.redeliveries.set(task_id, redelivery);
+      await redelivery.completed;
+      if (spool.redeliveries.get(task_id) === redelivery) spool.redeliveries.delete(task_id);
+      return;
+    }
+    spool.kept.delete(task_id);
+    await spool.remove(kept);
+  }
+  // `ask` rejects only when the pool shuts down. The result then stays on disk, where the pool's next run finds it.
+  ask().catch(() => {});
+}
+
+/** Delivers the results that earlier runs of a pool have left on disk, each under the worker id that proved it. It never rejects. */
+export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> {
+  const { signal } = sender;
+  const under_way = new Set<Promise<void>>();
+  const { redeliveries } = spool;
+  await spool.sweep(signal);
+  // All results are recorded before the first is sent, so that the pool does not prove a task again whose result is still in this queue.
+  const starts: (() => Promise<void>)[] = [];
+  for await (const result of spool.left()) {
+    const { promise: completed, resolve } = deferred<boolean>();
+    redeliveries.set(result.task_id, { result, completed });
+    starts.push(async () => {
+      resolve(!signal.aborted && (await deliverLeft(sender, spool, result)));
+      if (redeliveries.get(result.task_id)?.result === result) redeliveries.delete(result.task_id);
+    });
+  }
+  for (const start of starts) {
+    const delivering = start().finally(() => under_way.delete(delivering));
+    under_way.add(delivering);
+    if (under_way.size >= SPOOLED_AT_ONCE) await Promise.race(under_way);
+  }
+  await Promise.all(under_way);
+  if (!signal.aborted) await spool.removeOld();
+}
+
+/**
+ * Asks whether the cluster knows a lease, without sending the result, which a different cluster must not see. The request is a completion
+ * under a made-up worker id. It changes nothing, and is refused with `lease-superseded` only if the lease exists.
+ */
+function askForLease(sender: Sender, { lease_id, task_id }: Finished): Promise<Delivered> {
+  const nothing = {
+    lease_id,
+    task_id,
+    worker_id: crypto.randomUUID(),
+    proof: {},
+    public_inputs: [],
+    duration_ms: 0,
+  };
+  return deliverProof(sender, nothing);
+}
+
+function isKnown(answer: Delivered): boolean {
+  return answer.type === "refused" && answer.code === "lease-superseded";
+}
+
+function importedAt(answer: Delivered): number | undefined {
+  const age_ms = answer.type === "kept" ? answer.import_age_ms : undefined;
+  return age_ms === undefined ? undefined : performance.now() - age_ms;
+}
+
+/** Reports a failed attempt. If the lease has ended meanwhile, the cluster refuses the report, and the pool only logs that. */
+export async function deliverFailure(
+  { client, worker_id, log, signal }: Delivery,
+  lease: LeaseOffer,
+  failure: Omit<FailureRequest, "worker_id">,
+): Promise<void> {
+  try {
+    await untilDefinite("a failure", log, signal, (options) =>
+      client.workers.fail(lease.lease_id, { worker_id, ...failure }, options),
+    );
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    log("failure report not needed", { task_id: lease.task_id, code: error.code });
+  }
+}
+
+export async function giveBack(
+  { client, worker_id, log, signal }: Delivery,
+  lease: LeaseOffer,
+): Promise<void> {
+  try {
+    await untilDefinite("a release", log, signal, (options) =>
+      client.workers.release(lease.lease_id, { worker_id }, options),
+    );
+    log("released", { task_id: lease.task_id, lease_id: lease.lease_id });
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    log("release not needed", { task_id: lease.task_id, code: error.code });
+  }
+}

@@ -1,0 +1,40 @@
+/**
+ * A circuit breaker for circuits whose prover runs a different program than the one that is registered. Every attempt would fail and may cost
+ * a whole proof, so the pool pauses such a circuit, with exponential backoff.
+ */
+import { circuitPauseMs } from "../decisions.ts";
+import type { WorkerProblem } from "../../machine/problems.ts";
+
+/** Keep this short. The cluster truncates a long reason, which must still show both program keys. */
+const ADVICE = "Restart the pool with the right program, or register this one.";
+
+export class CircuitPauses {
+  readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
+  /** The circuits that the pool is about to drop. Their leases are given back like those of a paused circuit, but they are no problem to report. */
+  readonly withdrawn = new Set<string>();
+
+  /**
+   * Pauses a circuit whose prover runs the wrong program. Calls during a pause are ignored, because proofs that were already under way fail
+   * for the same reason, and must not lengthen the backoff.
+   */
+  begin(circuit: string, reason: string): void {
+    if (this.#isPaused(circuit)) return;
+    const count = this.#pauses.get(circuit)?.count ?? 0;
+    this.#pauses.set(circuit, { reason, until: performance.now() + circuitPauseMs(count), count: count + 1 });
+  }
+
+  has(circuit: string): boolean {
+    return this.withdrawn.has(circuit) || this.#isPaused(circuit);
+  }
+
+  #isPaused(circuit: string): boolean {
+    return performance.now() < (this.#pauses.get(circuit)?.until ?? 0);
+  }
+
+  /** Returns the reason and the remedy for each of these circuits that is paused now. The pool reports them to the cluster. */
+  problemsOf(circuits: readonly { readonly name: string }[]): readonly WorkerProblem[] {
+    return circuits
+      .filter(({ name }) => this.#isPaused(name))
+      .map(({ name }) => ({ circuit: name, reason: `${this.#pauses.get(name)?.reason}. ${ADVICE}` }));
+  }
+}

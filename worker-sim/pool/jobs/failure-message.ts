@@ -1,0 +1,52 @@
+/** Prepares a prover's error message for the log and the cluster. It redacts the task's secret input, and shortens the text. */
+import { parseExactJson } from "../../../src/api/json-file.ts";
+import { ExactNumber } from "../../../src/proofs/exact-numbers.ts";
+import { shortened } from "../../../src/state-machine/shortened.ts";
+
+/** The message is shortened to this length here, because clusters of older releases cut off the end of a longer one. */
+const MESSAGE_LENGTH_MAX = 950;
+const SEARCHED_LENGTH_MAX = 8_000;
+/** Shorter values are not redacted, because they appear in any text by chance. */
+const SECRET_LENGTH_MIN = 8;
+/** A longer input value is searched for in substrings of this length, because an error message may quote only a part of it. */
+const PIECE_LENGTH = 16;
+
+/** Returns the shortened message with each value of the task's secret input replaced by `[input]`. Parsers often quote their input in errors. */
+export function failureMessage(message: string, input: object, input_json?: string): string {
+  const text = shortened(message, SEARCHED_LENGTH_MAX);
+  const places = new Map<string, number[]>();
+  for (let length = SECRET_LENGTH_MIN; length <= PIECE_LENGTH; length++) {
+    for (let at = 0; at + length <= text.length; at++) {
+      const piece = text.slice(at, at + length);
+      if (!places.get(piece)?.push(at)) places.set(piece, [at]);
+    }
+  }
+  const hidden = new Uint8Array(text.length);
+  for (const value of valuesOf(input, input_json)) {
+    const length = Math.min(value.length, PIECE_LENGTH);
+    for (let from = 0; from + length <= value.length; from++) {
+      const piece = value.slice(from, from + length);
+      for (const at of places.get(piece) ?? []) hidden.fill(1, at, at + length);
+      places.delete(piece);
+    }
+  }
+  const shown = Array.from(hidden, (hide, at) => (!hide ? text[at] : hidden[at - 1] ? "" : "[input]"));
+  return shortened(shown.join(""), MESSAGE_LENGTH_MAX);
+}
+
+/**
+ * Returns the values to redact: all leaves of the input, both plain and JSON-escaped. An input that only refers to a file by URL and hash is
+ * not secret.
+ */
+function valuesOf(input: object, input_json: string | undefined): ReadonlySet<string> {
+  const values = new Set<string>();
+  const open: unknown[] = "url" in input && "sha256" in input ? [] : [input];
+  if (input_json !== undefined) open.push(parseExactJson(input_json));
+  while (open.length > 0) {
+    const value = open.pop();
+    if (typeof value === "object" && value !== null && !(value instanceof ExactNumber))
+      for (const inner of Object.values(value)) open.push(inner);
+    else values.add(String(value)).add(JSON.stringify(String(value)).slice(1, -1));
+  }
+  return values;
+}

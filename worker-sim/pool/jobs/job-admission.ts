@@ -1,0 +1,190 @@
+/** Takes each job from its downloads to the start of its proof, which needs a slot, memory, room on the disk and the cluster's consent. */
+
+import type { Workspace, Workspaces } from "../../artifacts/workspaces.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import type { Turn } from "../../contract/turn.ts";
+import { startsUnasked } from "../decisions.ts";
+import type { Delivery } from "../delivery/delivery.ts";
+import type { Job, Jobs } from "./jobs.ts";
+import { type Demand, type Machine, NO_DEMAND, type Reservation } from "../../machine/admission-control.ts";
+
+/**
+ * With an older cluster, a task is released if the limit `MAX_PROOFS` delays its proof for longer than this. Such a cluster cannot tell waiting
+ * tasks from running ones, so it would not move the task to an idle machine, and already counts the task's time limit.
+ */
+const AT_CAPACITY_MS = 2_000;
+/** At most this many downloads wait for a server that is down. Further ones fail at once, and the cluster retries their tasks later. */
+const STALLED_MAX = 16;
+
+export interface JobAdmission {
+  turnOf(job: Job): Turn & Pick<Reservation, "fallBack">;
+  /** Frees the room that the job has had on the disk. */
+  closeWorkspace(job: Job): void;
+  readonly free_slots: number;
+  /** The number of jobs whose download is stalled because the file's server is failing. */
+  readonly stalled: number;
+  /** Whether a task was released because of `MAX_PROOFS`, and no proof could start since. */
+  readonly is_at_capacity: boolean;
+}
+
+export interface JobAdmissionOptions {
+  readonly delivery: Delivery;
+  readonly jobs: Jobs;
+  /** The number of proofs that may run now. */
+  readonly threads: () => number;
+  readonly machine: Machine;
+  readonly memoryOf: (circuit: string) => Demand;
+  readonly knowsPhases: () => boolean;
+  /** Sends a heartbeat now, if the cluster is new enough to track what each lease is doing (downloading, waiting, proving or delivering). */
+  readonly report: () => void;
+  /** Called when the number of stalled downloads or of tasks to prefetch may have changed. Both affect how many leases the pool may hold. */
+  readonly onResize: () => void;
+}
+
+export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: Job) => void): JobAdmission {
+  const { delivery, jobs, threads, machine, memoryOf, knowsPhases, report } = options;
+  /** The jobs that have a slot, until their provers have ended. */
+  const in_slot = new Set<Job>();
+  /** The working directory of each job, and the manager of all such directories. A job keeps its directory until its result is delivered. */
+  const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
+  /** Counts the tasks that were released because `MAX_PROOFS` proofs were running. The pool pulls no tasks until a proof could start again. */
+  let released_at_capacity = 0;
+  const stalled = () => jobs.all.filter((job) => job.stalled === "server").length;
+
+  function releaseAtCapacity(job: Job): void {
+    giveUp(job);
+    released_at_capacity++;
+    void machine.enter(NO_DEMAND, delivery.signal).then(
+      ({ leave }) => {
+        released_at_capacity--;
+        leave();
+      },
+      () => {},
+    );
+  }
+
+  async function until({ abort: { signal } }: Job, condition: () => boolean): Promise<void> {
+    while (!signal.aborted && !condition()) await jobs.changed();
+    signal.throwIfAborted();
+  }
+
+  function setStalled(job: Job, by: Job["stalled"]): void {
+    if (job.stalled === by) return;
+    job.stalled = by;
+    jobs.wake();
+    options.onResize();
+  }
+
+  function turnOf(job: Job): Turn & Pick<Reservation, "fallBack"> {
+    let reservation: Reservation | undefined;
+    /**
+     * Whether a download of this job has stalled. Its download time then counts as 0 when the pool calculates how many tasks to prefetch,
+     * because more prefetching does not help against a full disk or a failing server.
+     */
+    let stalled_once = false;
+    function endDownloads(): void {
+      jobs.note(job, undefined);
+      setStalled(job, undefined);
+    }
+    function end(): void {
+      endDownloads();
+      const own = disks.get(job)?.own;
+      if (own?.state === "proving") own.state = "ended";
+      reservation?.leave();
+      reservation = undefined;
+      in_slot.delete(job);
+      jobs.wake();
+    }
+    async function slot(): Promise<void> {
+      if (in_slot.has(job)) return;
+      jobs.move(job, "waiting");
+      job.fetch_ms = stalled_once ? 0 : performance.now() - job.received_at;
+      endDownloads();
+      while (jobs.next(threads() - in_slot.size, in_slot) !== job) {
+        job.abort.signal.throwIfAborted();
+        await jobs.changed();
+      }
+      in_slot.add(job);
+      jobs.wake();
+      const timer =
+        machine.max_proofs && !knowsPhases() ? setTimeout(releaseAtCapacity, AT_CAPACITY_MS, job) : undefined;
+      const entering = machine.enter(memoryOf(job.lease.circuit), job.abort.signal);
+      reservation = await entering.finally(() => clearTimeout(timer));
+    }
+    return {
+      slot,
+      fallBack: async () => reservation?.fallBack(),
+      worksIn(directory, all) {
+        const own = all.of(directory);
+        if (own === undefined) return;
+        const is_urgent = job.keeps_slot || job.lease.ahead_of !== undefined;
+        own.occupant = { circuit: job.lease.circuit, is_urgent, giveUp: () => giveUp(job) };
+        disks.set(job, { own, all });
+      },
+      async begin(load_allowance_ms) {
+        job.load_allowance_ms = load_allowance_ms;
+        await slot();
+        const disk = disks.get(job);
+        await disk?.all.begin(disk.own, job.abort.signal, () => {
+          jobs.note(job, "The proof is waiting for other tasks to free disk space.");
+          reservation?.suspend();
+        });
+        await reservation?.resume();
+        jobs.note(job, undefined);
+        jobs.move(job, "starting");
+        const held_ms = performance.now() - job.received_at;
+        if (
+          !startsUnasked({ phases: knowsPhases(), held_ms, reported_waiting: job.reported_waiting === true })
+        ) {
+          report();
+          await until(job, () => job.reported?.phase === "proving");
+        } else if (load_allowance_ms !== undefined) {
+          // A heartbeat tells the cluster that the prover loads a proving key first. Otherwise the load would count in the circuit's average
+          // proving time.
+          report();
+        }
+        job.abort.signal.throwIfAborted();
+        jobs.move(job, "proving");
+        job.proving_since = performance.now();
+      },
+      loads(load_allowance_ms) {
+        job.load_allowance_ms = load_allowance_ms;
+        report();
+      },
+      stalled(reason, by) {
+        jobs.note(job, reason);
+        stalled_once ||= by !== undefined;
+        // The job stays marked as stalled until its downloads end. Its server may fail again, and each change of the mark changes the number of
+        // leases that the pool may hold, for which the worker must register again.
+        if (job.stalled === "server") return;
+        if (by === "server" && stalled() >= STALLED_MAX)
+          throw new ProverError("files-missing", reason ?? "", { fault: "transient" });
+        setStalled(job, by);
+      },
+      proved() {
+        end();
+        jobs.move(job, "delivering");
+        job.cancel.signal.addEventListener("abort", () => job.abort.abort());
+      },
+      limit: () => job.lease.max_runtime_ms,
+      end,
+    };
+  }
+
+  return {
+    turnOf,
+    closeWorkspace(job) {
+      const disk = disks.get(job);
+      disk?.all.close(disk.own);
+    },
+    get free_slots() {
+      return threads() - in_slot.size;
+    },
+    get stalled() {
+      return stalled();
+    },
+    get is_at_capacity() {
+      return released_at_capacity > 0;
+    },
+  };
+}

@@ -1,0 +1,207 @@
+/** Handles the end of a job's proof: stores and delivers its result and acts on the cluster's answer, or reports its failure. */
+
+import { once } from "node:events";
+import type { LeaseOffer, PullRequest } from "../../../src/api/workers.ts";
+import { otherProgramIn } from "../../../src/proofs/systems/sp1-compressed/other-program.ts";
+import type { Proved, Prover } from "../../contract/prover.ts";
+import type { ProverError } from "../../failures/prover-error.ts";
+import { sealedMessage } from "../../sealed/failures.ts";
+import type { Unsealing } from "../../sealed/unsealing.ts";
+import type { CircuitPauses } from "./circuit-pauses.ts";
+import { prefetchDepth } from "../decisions.ts";
+import { deliverFailure, deliverProof, keep } from "../delivery/delivery.ts";
+import { failureMessage } from "./failure-message.ts";
+import type { JobAdmissionOptions } from "./job-admission.ts";
+import { hasEnded, type Job } from "./jobs.ts";
+import type { PoolMetrics } from "../metrics.ts";
+import type { Progress } from "./progress.ts";
+import type { Finished, Redelivery, Spool } from "../delivery/spool.ts";
+
+export interface JobOutcomes {
+  store(job: Job, proved: Proved): Promise<Finished>;
+  deliver(job: Job, finished: Finished): Promise<void>;
+  awaitRedelivery(job: Job, redelivery: Redelivery): Promise<void>;
+  reportFailure(job: Job, error: ProverError): Promise<void>;
+  /** Whether the job has a result, and that result is on the disk. */
+  isSpooled(job: Job): boolean;
+  /** How many tasks each slot should prefetch, by the last proofs. */
+  readonly depth: number;
+}
+
+export interface JobOutcomesOptions
+  extends Pick<JobAdmissionOptions, "delivery" | "jobs" | "threads" | "report" | "onResize"> {
+  readonly prover: Prover;
+  readonly unsealing: Unsealing;
+  /** How many leases may wait for a slot. */
+  readonly prefetch: () => number;
+  readonly spool: Spool | undefined;
+  readonly pauses: CircuitPauses;
+  /** Called when the cluster reports a completion as a duplicate. The answer to the first one was lost, and may have contained a new lease. */
+  readonly onLostAnswer: () => void;
+  /**
+   * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before the failure is reported, so that a
+   * broken machine gets no further task.
+   */
+  readonly onMachineFault: () => Promise<void>;
+  readonly metrics: PoolMetrics;
+}
+
+/** The parts of the runner that a delivery uses, because its answer can bring the next lease. */
+interface Runner {
+  readonly progress: Progress;
+  wanted(ending: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
+  take(leases: readonly LeaseOffer[]): void;
+  giveUp(job: Job): void;
+}
+
+export function createJobOutcomes(
+  options: JobOutcomesOptions,
+  { progress, wanted, take, giveUp }: Runner,
+): JobOutcomes {
+  const { delivery, jobs, prover, threads, spool, report, metrics } = options;
+  const { log, worker_id, boot_id } = delivery;
+  /** The results of the jobs that are being delivered. */
+  const results = new WeakMap<Job, Finished>();
+  let depth = 1;
+  let last_proof_ms = Infinity;
+
+  /**
+   * Pauses a circuit whose prover runs a different program than the registered one, and releases its tasks, whose proofs would be invalid.
+   * Running proofs are stopped only if `stops_proofs` is set.
+   */
+  async function pauseCircuit(circuit: string, reason: string, stops_proofs: boolean): Promise<void> {
+    options.pauses.begin(circuit, reason);
+    await options.onMachineFault();
+    const isWasted = (job: Job) => !hasEnded(job) && (stops_proofs || job.state !== "proving");
+    for (const job of jobs.all) if (job.lease.circuit === circuit && isWasted(job)) giveUp(job);
+  }
+
+  async function store(job: Job, made: Proved): Promise<Finished> {
+    const { lease, founding_id, fetch_ms = 0 } = job;
+    const { measured: _m, onVerdict: _v, ...proved } = made;
+    job.proved = made;
+    const { task_id, lease_id } = lease;
+    // The number of tasks to prefetch is based on the shorter of the last two proofs, because a long one may have included loading a key.
+    depth = prefetchDepth(depth, fetch_ms, Math.min(last_proof_ms, proved.duration_ms));
+    last_proof_ms = proved.duration_ms;
+    options.onResize();
+    const result = { ...proved, worker_id, task_id, lease_id, founding_id };
+    const finished = (await spool?.put(result, delivery.signal)) ?? result;
+    log("proved", { task_id, lease_id, duration_ms: proved.duration_ms });
+    if (job.load_allowance_ms === undefined) progress.took(lease.circuit, proved.duration_ms);
+    metrics.proved(lease.circuit, proved.duration_ms);
+    return finished;
+  }
+
+  /** Sends a result to the cluster, and acts on the answer. The result may have been proved under an earlier lease of the same task. */
+  async function deliver(job: Job, finished: Finished): Promise<void> {
+    const { lease, founding_id } = job;
+    const { task_id, lease_id } = lease;
+    jobs.move(job, "delivering");
+    results.set(job, finished);
+    // Once a heartbeat has reported the upload, this lease no longer counts against the worker's limit, so the pool can pull the next task. A
+    // pool that prefetches more than two tasks for each slot has enough work without that heartbeat.
+    if (finished.output !== undefined && options.prefetch() <= 2 * threads()) report();
+    const proved_at = Date.now();
+    const delivered = await deliverProof(
+      delivery,
+      { ...finished, worker_id, lease_id, founding_id },
+      {
+        next() {
+          const next = wanted(1);
+          return next.max > 0 && !job.placeless ? { ...next, max: 1, boot_id } : undefined;
+        },
+        peak_memory_bytes: job.proved?.measured?.peak_memory_bytes,
+        cancelled: job.cancel.signal,
+        onTrouble(reason) {
+          jobs.note(job, `The result hasn't been delivered yet: ${reason}`);
+        },
+      },
+    );
+    if (delivered.type === "kept") {
+      if (job.lease.lease_id !== lease_id) return deliver(job, finished);
+      if (spool !== undefined) keep(delivery, spool, finished, delivered);
+      return jobs.suspend(job);
+    }
+    await spool?.remove(finished);
+    if (delivered.type === "completed") {
+      const { answer } = delivered;
+      if (answer.duplicate) options.onLostAnswer();
+      metrics.ended("taken");
+      await job.proved?.onVerdict?.(true);
+      const late = answer.accepted_late === true ? "yes" : undefined;
+      log("completed", { task_id, lease_id, delivery_ms: Date.now() - proved_at, late });
+      // The finished job is removed first, because the leases in the answer need its share of the pool's limit on leases.
+      jobs.remove(job);
+      take(answer.leases);
+      return;
+    }
+    const { code, message } = delivered;
+    metrics.ended("refused");
+    const level = code === "lease-superseded" ? "info" : "error";
+    const other = code === "proof-invalid" ? otherProgramIn(message) : undefined;
+    if (other !== undefined) await pauseCircuit(lease.circuit, other, true);
+    const refused = code === "proof-invalid" && !other ? await job.proved?.onVerdict?.(false) : undefined;
+    log(
+      "proof not accepted",
+      { task_id, lease_id, code, error: message, output: refused?.output_file },
+      level,
+    );
+    if (prover.resting) await options.onMachineFault();
+    if (code === "invalid-request" || code === "too-large") {
+      await deliverFailure(delivery, lease, { error_code: "not-deliverable", message, retryable: true });
+    }
+    jobs.remove(job);
+  }
+
+  /**
+   * Handles a new lease of a task whose result the pool is already delivering from disk. The pool holds the lease without proving until that
+   * delivery has ended. Otherwise another worker would prove the task again.
+   */
+  async function awaitRedelivery(job: Job, { result, completed }: Redelivery): Promise<void> {
+    jobs.move(job, "delivering");
+    jobs.note(job, "The result of an earlier attempt hasn't been delivered yet.");
+    results.set(job, result);
+    report();
+    const cancelled = once(job.cancel.signal, "abort").then(() => true);
+    if (await Promise.race([completed, cancelled])) jobs.remove(job);
+    else giveUp(job);
+  }
+
+  async function reportFailure({ lease }: Job, error: ProverError): Promise<void> {
+    const { task_id, lease_id } = lease;
+    const { code, fault: cause, lacks, retryable } = error;
+    const { peak_memory_bytes, output_file } = error.measured;
+    const text = failureMessage(error.message, lease.input, lease.input_json);
+    const message = lease.sealed === undefined ? text : sealedMessage(code);
+    const logged = options.unsealing.logs_errors ? text : message;
+    log("failed", { task_id, lease_id, code, cause, error: logged, output: output_file }, "error");
+    metrics.ended("failed");
+    // The prover runs a different program than the registered one, so its circuit is paused. Running proofs are not stopped: they fail at once
+    // anyway, and stopping one would restart the prover's process.
+    if (code === "other-program") await pauseCircuit(lease.circuit, error.message, false);
+    if (cause === "machine") await options.onMachineFault();
+    await deliverFailure(delivery, lease, {
+      error_code: code,
+      message,
+      retryable,
+      cause,
+      lacks,
+      peak_memory_bytes,
+    });
+  }
+
+  return {
+    store,
+    deliver,
+    awaitRedelivery,
+    reportFailure,
+    isSpooled(job) {
+      const result = results.get(job);
+      return result !== undefined && spool?.isWritten(result) === true;
+    },
+    get depth() {
+      return depth;
+    },
+  };
+}

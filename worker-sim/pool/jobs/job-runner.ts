@@ -1,0 +1,238 @@
+/**
+ * Runs each lease of a pool as a job: it downloads the task's files, proves, and delivers the result. Only the proof takes one of the pool's
+ * slots, so the transfers of some tasks overlap the proofs of others. jobs.ts has the states of a job, job-admission.ts the way to its
+ * proof, and job-outcomes.ts what follows the proof.
+ */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { HeartbeatAnswer, LeaseOffer, PullRequest } from "../../../src/api/workers.ts";
+import { withParentFiles } from "../../prover/downloads/parent-results.ts";
+import type { Proved } from "../../contract/prover.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import { unsealingProver } from "../../sealed/unsealing.ts";
+import { INTERRUPTED } from "../../failures/blame.ts";
+import { afterDirective, leasesToPull } from "../decisions.ts";
+import { giveBack } from "../delivery/delivery.ts";
+import { createJobOutcomes, type JobOutcomesOptions } from "./job-outcomes.ts";
+import { createJobAdmission, type JobAdmissionOptions } from "./job-admission.ts";
+import { hasEnded, isBeforeProof, isUnstarted, type Job } from "./jobs.ts";
+import { NO_DEMAND } from "../../machine/admission-control.ts";
+import { type Listing, reportPhases } from "./phases.ts";
+import { Progress } from "./progress.ts";
+
+/**
+ * A stop signal for a whole service can kill the prover before the pool gets it. The pool waits this long for its own signal before it reports
+ * the prover's death as a failure.
+ */
+const SIGNAL_MS = 1_000;
+
+export interface JobRunner {
+  /**
+   * Starts a job for each lease that the pool has not seen before, or releases the lease if the pool cannot take it. Returns the number of
+   * unseen leases.
+   */
+  take(leases: readonly LeaseOffer[]): number;
+  /** Returns the held leases with their status and progress, as a heartbeat lists them. */
+  listing(): Listing;
+  /** Applies the cluster's answer to a heartbeat, for example by stopping cancelled proofs. `listing` is what that heartbeat has sent. */
+  follow(answer: HeartbeatAnswer, listing: Listing): void;
+  /** Returns how many leases to ask for. `ending` is the number of held leases that the same request ends. */
+  wanted(ending?: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
+  /** The number of leases whose download is stalled because the file's server is failing. */
+  readonly stalled: number;
+  /** How many tasks each slot should prefetch. */
+  readonly depth: number;
+  /** Takes no new leases from now on, and gives back those that wait. */
+  close(): void;
+  /** Stops the proofs under way, and gives their leases back. */
+  abandon(): void;
+  /** Resolves when all proofs and requests under way have ended. */
+  finished(): Promise<void>;
+}
+
+export interface JobRunnerOptions extends JobAdmissionOptions, JobOutcomesOptions {
+  /** Whether the pool is shutting down. */
+  readonly isEnding: () => boolean;
+  /** Called with an unexpected error, after which the pool must end. */
+  readonly onError: (error: unknown) => void;
+}
+
+export function createJobRunner(options: JobRunnerOptions): JobRunner {
+  const { delivery, jobs, prover, spool, machine, memoryOf, isEnding, knowsPhases, report, metrics } =
+    options;
+  const { log } = delivery;
+  const proving = unsealingProver(prover, options.unsealing);
+  const work = new Set<Promise<void>>();
+  const progress = new Progress();
+  const turns = createJobAdmission(options, giveUp);
+  const outcomes = createJobOutcomes(options, { progress, wanted, take, giveUp });
+  let closed = false;
+  machine.on("change", () => jobs.wake());
+
+  const room = () =>
+    Math.min(machine.room(NO_DEMAND), ...prover.circuits.map(({ name }) => machine.room(memoryOf(name))));
+
+  function wanted(ending = 0): ReturnType<JobRunner["wanted"]> {
+    if (closed || turns.is_at_capacity) return { max: 0 };
+    const coming = jobs.all.filter((job) => !hasEnded(job) && job.stalled !== "server");
+    const change_ms = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
+    // `change_ms` tells the cluster how long each circuit's proving key takes to load. Until the pool has measured that, it does not prefetch,
+    // because the cluster would mix circuits as if switching between them were free.
+    const prefetch = change_ms === undefined ? 0 : options.prefetch();
+    const max = leasesToPull({
+      places: jobs.places - (options.prefetch() - prefetch),
+      placed: jobs.places - jobs.free - ending,
+      held: jobs.size - ending,
+      unstarted: coming.filter(isUnstarted).length,
+      prefetch,
+      room: room(),
+    });
+    return Object.keys(change_ms ?? {}).length === 0 ? { max } : { max, change_ms };
+  }
+
+  function track(doing: Promise<void>): void {
+    const guarded = doing.catch((error: unknown) => {
+      if (!delivery.signal.aborted) options.onError(error);
+    });
+    work.add(guarded);
+    void guarded.then(() => work.delete(guarded));
+  }
+
+  function stop(job: Job): void {
+    job.abort.abort();
+    jobs.wake();
+  }
+
+  function giveUp(job: Job): void {
+    stop(job);
+    jobs.remove(job);
+    metrics.ended("returned");
+    track(giveBack(delivery, job.lease));
+  }
+
+  function halt(job: Job): void {
+    const { task_id, lease_id } = job.lease;
+    log("told to stop", { task_id, lease_id, directive: "halted" });
+    giveUp(job);
+  }
+
+  async function proveAndDeliver(job: Job): Promise<void> {
+    const result = await prove(job);
+    if (!(result instanceof ProverError)) await outcomes.deliver(job, await outcomes.store(job, result));
+    turns.closeWorkspace(job);
+    if (!(result instanceof ProverError)) return;
+    if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
+    if (job.abort.signal.aborted) return jobs.remove(job);
+    // The signal that stops the pool has probably killed the prover too, so this failure must not count against the task.
+    if (result.retryable && isEnding()) return giveUp(job);
+    await outcomes.reportFailure(job, result);
+    jobs.remove(job);
+  }
+
+  /** Runs the prover, and returns its result or its error. If the job was aborted, the caller must not report that error. */
+  async function prove(job: Job): Promise<Proved | ProverError> {
+    const onProgress = (share: number) => {
+      job.share = share;
+    };
+    const turn = turns.turnOf(job);
+    const lease = withParentFiles(job.lease);
+    try {
+      if (!proving.takesTurn?.(lease)) await turn.begin();
+      const options = { signal: job.abort.signal, onProgress, ...(job.state === "fetching" && { turn }) };
+      const proved = await proving.prove(lease, { ...options, beforeSnarkjs: turn.fallBack });
+      jobs.move(job, "delivering");
+      return proved;
+    } catch (cause) {
+      jobs.move(job, "reporting");
+      // Any other exception, such as a full disk, becomes a failure of this task, so that it does not end the pool and its other proofs.
+      return cause instanceof ProverError
+        ? cause
+        : new ProverError("prover-crashed", String(cause), { cause });
+    } finally {
+      turn.end();
+    }
+  }
+
+  function take(leases: readonly LeaseOffer[]): number {
+    let fresh = 0;
+    for (const lease of leases) {
+      const { task_id, lease_id, attempt } = lease;
+      if (jobs.knows(lease_id)) continue;
+      fresh++;
+      if (jobs.continueUnder(lease)) continue;
+      const job = closed || options.pauses.has(lease.circuit) ? undefined : jobs.add(lease);
+      if (job === undefined) {
+        track(giveBack(delivery, lease));
+        continue;
+      }
+      job.keeps_slot ||= lease.ahead_of !== undefined && turns.free_slots > 0;
+      log("assigned", { task_id, lease_id, attempt });
+      const kept = spool?.kept.get(task_id);
+      spool?.kept.delete(task_id);
+      const redelivery = spool?.redeliveries.get(task_id);
+      if (kept !== undefined) track(outcomes.deliver(job, kept));
+      else if (redelivery !== undefined) track(outcomes.awaitRedelivery(job, redelivery));
+      else if (lease.halted) halt(job);
+      else track(proveAndDeliver(job));
+    }
+    return fresh;
+  }
+
+  return {
+    take,
+    wanted,
+    get depth() {
+      return outcomes.depth;
+    },
+    get stalled() {
+      return turns.stalled;
+    },
+    listing: reportPhases({
+      jobs,
+      progress,
+      freeSlots: () => Math.min(turns.free_slots, room()),
+      report,
+      signal: delivery.signal,
+    }),
+    follow({ leases, missing, founding_id }, listing) {
+      jobs.founding_id = founding_id;
+      const listed = new Map(listing.map((entry) => [entry.lease_id, entry]));
+      for (const { lease_id, directive, max_runtime_ms, ahead_of, halted } of leases) {
+        const job = jobs.get(lease_id);
+        if (job === undefined) continue;
+        const { task_id } = job.lease;
+        if (directive === "continue") job.founding_id = founding_id;
+        if (directive === "continue" && knowsPhases()) job.lease = { ...job.lease, max_runtime_ms };
+        const { phase, note } = listed.get(lease_id) ?? {};
+        job.reported = { phase, note };
+        job.placeless = knowsPhases() && phase === "delivering" && outcomes.isSpooled(job);
+        jobs.putAhead(job, ahead_of);
+        if (halted && isBeforeProof(job)) halt(job);
+        const verdict = afterDirective(directive, job.founding_id === founding_id);
+        if (verdict === "drop") job.cancel.abort();
+        if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;
+        // `missing` lists this worker's leases that the pool has not reported, for example because a pull's answer was lost. If one is for the
+        // same task, the running proof continues under it.
+        const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
+        if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
+        log("told to stop", { task_id, lease_id, directive });
+        if (job.state === "starting" && directive === "lost")
+          jobs.refused(jobs.all.find(({ lease }) => !listed.has(lease.lease_id)));
+        stop(job);
+      }
+      jobs.wake();
+    },
+    close() {
+      closed = true;
+      spool?.retryNow();
+      for (const job of jobs.all) if (isBeforeProof(job)) giveUp(job);
+    },
+    abandon() {
+      spool?.retryNow();
+      for (const job of jobs.all) if (job.state === "proving") giveUp(job);
+    },
+    async finished() {
+      while (work.size > 0) await Promise.all(work);
+    },
+  };
+}

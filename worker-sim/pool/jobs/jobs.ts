@@ -1,0 +1,229 @@
+/**
+ * The jobs of a pool: one for each lease that it holds, in the order in which they get a slot. The ids of the last finished leases are
+ * remembered too, because a late answer can contain such a lease again, and it must not be proved twice.
+ */
+import type { LeaseOffer } from "../../../src/api/workers.ts";
+import { deferred } from "../../../src/client/deferred.ts";
+import type { Lease } from "../../../src/client/index.ts";
+import type { LeasePhase } from "../../../src/state-machine/records.ts";
+import type { Proved } from "../../contract/prover.ts";
+import { FRESH_MS } from "../decisions.ts";
+
+/** The states that may follow each state of a job. A job that is aborted ends in `reporting`, but reports nothing. */
+const NEXT_STATES = {
+  /** The prover downloads the task's files. A job whose result exists from an earlier lease goes straight to `delivering`. */
+  fetching: ["waiting", "delivering", "reporting"],
+  /** The job waits for a free proving slot, and then for enough memory and disk space. */
+  waiting: ["starting", "reporting"],
+  /** The job has its slot. If the cluster may have revoked the lease meanwhile, the job waits until a heartbeat's answer confirms it. */
+  starting: ["proving", "reporting"],
+  proving: ["delivering", "reporting"],
+  /** The result exists, and is being sent to the cluster. The job can still fail if the result cannot be encrypted for a sealed task. */
+  delivering: ["reporting"],
+  /** The attempt has failed, and the pool tells the cluster. */
+  reporting: [],
+} as const;
+export type JobState = keyof typeof NEXT_STATES;
+
+export interface Job {
+  lease: Lease;
+  /** When the pool received the lease, by `performance.now()`. */
+  readonly received_at: number;
+  /** Identifies the cluster that last confirmed the lease. A restored cluster has another id. */
+  founding_id: string | undefined;
+  /** Only {@link Jobs.move} changes it. */
+  readonly state: JobState;
+  /** Set while a download is stalled: by a failing server (`server`), or by a lack of disk space (`room`). */
+  stalled?: "server" | "room" | undefined;
+  /** Says why the job makes no progress. Only {@link Jobs.note} changes it. */
+  readonly note?: string | undefined;
+  /** The status (such as `waiting` or `proving`) and the note that the pool sent for this job in the last heartbeat that was answered. */
+  reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
+  /** Set once a heartbeat has listed the job as waiting. From then on, the cluster may have given its task to another worker. */
+  reported_waiting?: boolean;
+  /**
+   * Set when the job's result is saved on disk and the cluster knows of its delivery. The job then no longer counts against the number of
+   * leases that the worker may hold.
+   */
+  placeless?: boolean;
+  /** Set if the job is urgent and has reserved a free proving slot, so that no later task takes that slot during the job's downloads. */
+  keeps_slot: boolean;
+  /** The time that its downloads took. */
+  fetch_ms?: number;
+  /** When the proof began, by `performance.now()`. */
+  proving_since?: number;
+  /** Set if the prover must load a proving key first. The job's time limit is extended by this much. */
+  load_allowance_ms?: number | undefined;
+  /** The prover's measurements, such as peak memory, and its callback for whether the cluster has accepted the proof. */
+  proved?: Pick<Proved, "measured" | "onVerdict">;
+  /** Share of the proof that is done, if the prover reports it. */
+  share?: number;
+  /** Stops downloads and the proof. */
+  readonly abort: AbortController;
+  /** Stops the delivery when the task no longer needs a result. */
+  readonly cancel: AbortController;
+}
+
+const FINISHED_KEPT = 1_000;
+
+export class Jobs {
+  /** The number of leases that the worker has registered to hold, for running and for prefetched tasks. */
+  places: number;
+  /** Identifies the cluster that answered the last heartbeat. */
+  founding_id: string | undefined;
+  readonly #jobs = new Map<string, Job>();
+  readonly #finished = new Set<string>();
+  #changed = deferred<void>();
+  #awaits_lease: NodeJS.Timeout | undefined;
+
+  constructor(places: number) {
+    this.places = places;
+  }
+
+  get size(): number {
+    return this.#jobs.size;
+  }
+
+  get free(): number {
+    return this.places - this.all.filter(({ placeless }) => !placeless).length;
+  }
+
+  get all(): readonly Job[] {
+    return [...this.#jobs.values()];
+  }
+
+  get(lease_id: string): Job | undefined {
+    return this.#jobs.get(lease_id);
+  }
+
+  knows(lease_id: string): boolean {
+    return this.#jobs.has(lease_id) || this.#finished.has(lease_id);
+  }
+
+  /** Creates the job for a lease, ahead of the job that `ahead_of` names or else last. Returns undefined if the pool may hold no more leases. */
+  add(lease: LeaseOffer): Job | undefined {
+    if (this.free <= 0) return undefined;
+    const job: Job = {
+      lease,
+      received_at: performance.now(),
+      founding_id: this.founding_id,
+      state: "fetching",
+      keeps_slot: this.#awaits_lease !== undefined,
+      abort: new AbortController(),
+      cancel: new AbortController(),
+    };
+    this.#jobs.set(lease.lease_id, job);
+    // The job that this one was to pass is gone, because the answer was slow or its start was refused. The new one takes its place.
+    const replaces = this.#finished.has(lease.ahead_of ?? "");
+    const first = replaces ? this.all.find(({ state }) => state === "waiting") : undefined;
+    this.putAhead(job, first?.lease.lease_id ?? lease.ahead_of);
+    this.#stopAwaiting();
+    return job;
+  }
+
+  /** Moves a job ahead of the job that has this lease, if that one is before it. */
+  putAhead(job: Job, lease_id: string | undefined): void {
+    const other = this.#jobs.get(lease_id ?? "");
+    if (other === undefined) return;
+    const { all } = this;
+    for (const moved of all.slice(all.indexOf(other)).filter((one) => one !== job)) {
+      this.#jobs.delete(moved.lease.lease_id);
+      this.#jobs.set(moved.lease.lease_id, moved);
+    }
+  }
+
+  /** @throws if the table of states does not allow this step, which is a defect of the pool */
+  move(job: Job, state: JobState): void {
+    if (job.state === state) return;
+    const allowed: readonly JobState[] = NEXT_STATES[job.state];
+    if (!allowed.includes(state))
+      throw new Error(`the job of task ${job.lease.task_id} cannot go from ${job.state} to ${state}`);
+    Object.assign(job, { state });
+    this.wake();
+  }
+
+  note(job: Job, note: string | undefined): void {
+    if (job.note === note) return;
+    Object.assign(job, { note });
+    this.wake();
+  }
+
+  /**
+   * Call it when the cluster has revoked the lease of a job that was about to start, which it does in favour of a more urgent task. The free
+   * proving slot is then reserved for the next lease that arrives, for up to a second.
+   * @param arrived a job whose lease has arrived in the meantime. If there is one, it gets the slot
+   */
+  refused(arrived: Job | undefined): void {
+    this.#stopAwaiting();
+    if (arrived !== undefined) arrived.keeps_slot = true;
+    else this.#awaits_lease = setTimeout(() => this.#stopAwaiting(), FRESH_MS).unref();
+  }
+
+  #stopAwaiting(): void {
+    clearTimeout(this.#awaits_lease);
+    this.#awaits_lease = undefined;
+    this.wake();
+  }
+
+  /** Returns the first waiting job, if a slot is left for it after the slots that are reserved for urgent jobs. */
+  next(free_slots: number, has_slot: ReadonlySet<Job>): Job | undefined {
+    let free = free_slots - Number(this.#awaits_lease !== undefined);
+    for (const job of this.#jobs.values()) {
+      if (job.state === "waiting" && !has_slot.has(job)) return free > 0 ? job : undefined;
+      if (job.state === "fetching" && job.keeps_slot && job.stalled === undefined) free--;
+    }
+    return undefined;
+  }
+
+  /**
+   * Moves a job to a new lease of the same task, so that its work is not repeated. Returns false if the task has no live job, if the lease is
+   * older than the job's, or if the proof has already exceeded the new lease's time limit.
+   */
+  continueUnder(lease: LeaseOffer): boolean {
+    const job = this.all.find(
+      ({ lease: { task_id }, abort, state }) =>
+        task_id === lease.task_id && !abort.signal.aborted && state !== "reporting",
+    );
+    if (job === undefined) return false;
+    // Attempt numbers compare only within one cluster, because a restored cluster continues from the number in its backup.
+    const older = lease.attempt < job.lease.attempt && job.founding_id === this.founding_id;
+    const proving_ms = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
+    if (older || proving_ms >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0))
+      return false;
+    this.remove(job);
+    job.lease = lease;
+    job.placeless = false;
+    delete job.reported;
+    this.#jobs.set(lease.lease_id, job);
+    return true;
+  }
+
+  remove(job: Job): void {
+    const { lease_id } = job.lease;
+    if (!this.#jobs.delete(lease_id)) return;
+    this.#finished.add(lease_id);
+    const [oldest] = this.#finished;
+    if (this.#finished.size > FINISHED_KEPT && oldest !== undefined) this.#finished.delete(oldest);
+    this.wake();
+  }
+
+  /** Removes a job without remembering its lease, so that the lease is accepted if it comes again. */
+  suspend(job: Job): void {
+    this.remove(job);
+    this.#finished.delete(job.lease.lease_id);
+  }
+
+  /** Resolves when a job is added, changed or removed, or when `wake` is called. */
+  changed(): Promise<void> {
+    return this.#changed.promise;
+  }
+
+  wake(): void {
+    this.#changed.resolve();
+    this.#changed = deferred();
+  }
+}
+
+export const isUnstarted = ({ state }: Job): boolean => state === "fetching" || state === "waiting";
+export const isBeforeProof = (job: Job): boolean => isUnstarted(job) || job.state === "starting";
+export const hasEnded = ({ state }: Job): boolean => state === "delivering" || state === "reporting";

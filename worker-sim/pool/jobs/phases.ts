@@ -1,0 +1,98 @@
+/**
+ * Tells the cluster the phase of each lease: `fetching`, `waiting`, `proving` or `delivering`. Every heartbeat lists the phases, and an extra
+ * heartbeat is sent when a new phase has lasted about a second.
+ *
+ * Reporting a shorter wait would delay the proof by a round trip: the cluster may move a waiting task to another worker, so the pool must have
+ * such a lease confirmed by another heartbeat before the proof starts.
+ */
+import type { HeartbeatRequest } from "../../../src/api/workers.ts";
+import type { LeasePhase } from "../../../src/state-machine/records.ts";
+import { FRESH_MS } from "../decisions.ts";
+import type { Job, Jobs } from "./jobs.ts";
+import type { Progress } from "./progress.ts";
+
+/** This long after a job has changed, the pool checks whether the last heartbeat still describes its jobs correctly. */
+const LOOK_MS = FRESH_MS / 4;
+
+export type Listing = HeartbeatRequest["leases"];
+
+export interface PhasesOptions {
+  readonly jobs: Jobs;
+  readonly progress: Progress;
+  /** Returns the number of proofs that could begin now. */
+  readonly freeSlots: () => number;
+  /** Sends a heartbeat now. */
+  readonly report: () => void;
+  readonly signal: AbortSignal;
+}
+
+/** Returns the function that lists the leases for a heartbeat. */
+export function reportPhases({ jobs, progress, freeSlots, report, signal }: PhasesOptions): () => Listing {
+  function phases(): readonly (readonly [Job, LeasePhase])[] {
+    let free = freeSlots();
+    function phaseOf({ state, stalled, proving_since }: Job): LeasePhase {
+      if (state === "starting") return "proving";
+      if (state === "reporting") return proving_since === undefined ? "fetching" : "proving";
+      if (state !== "fetching") return state;
+      if (free <= 0 || stalled === "room") return "waiting";
+      if (stalled === undefined) free--;
+      return "fetching";
+    }
+    return jobs.all.map((job) => [job, phaseOf(job)]);
+  }
+
+  /**
+   * The jobs whose phase (such as `waiting` or `proving`) or note has changed since the last answered heartbeat, and when each change is due
+   * for an extra heartbeat.
+   */
+  let unreported = new Map<
+    Job,
+    { readonly phase: LeasePhase; readonly since: number; readonly due: number }
+  >();
+  let next: { readonly at: number; readonly timer: NodeJS.Timeout } | undefined;
+
+  function lookBy(at: number): void {
+    if (signal.aborted || at >= (next?.at ?? Infinity)) return;
+    clearTimeout(next?.timer);
+    next = { at, timer: setTimeout(look, at - performance.now()).unref() };
+  }
+
+  function look(): void {
+    const now = Math.max(performance.now(), next?.at ?? 0);
+    const before = unreported;
+    let is_due = false;
+    next = undefined;
+    unreported = new Map();
+    for (const [job, phase] of phases()) {
+      if (job.reported?.phase === phase && job.reported.note === job.note) continue;
+      const seen = before.get(job);
+      const { since, due } = seen?.phase === phase ? seen : { since: now, due: now + FRESH_MS - LOOK_MS };
+      is_due ||= due <= now;
+      // While the cluster does not answer, the reports back off exponentially.
+      const entry = { phase, since, due: due <= now ? now + (now - since) : due };
+      unreported.set(job, entry);
+      lookBy(entry.due);
+    }
+    if (is_due) report();
+  }
+
+  async function watch(): Promise<void> {
+    while (!signal.aborted) {
+      await jobs.changed();
+      lookBy(performance.now() + LOOK_MS);
+    }
+  }
+  void watch();
+  signal.addEventListener("abort", () => clearTimeout(next?.timer));
+
+  return () =>
+    phases().map(([job, phase]) => {
+      const { lease, proving_since, share, note, load_allowance_ms } = job;
+      if (phase === "waiting") job.reported_waiting = true;
+      const typical =
+        proving_since === undefined
+          ? undefined
+          : progress.of(lease.circuit, performance.now() - proving_since);
+      return { lease_id: lease.lease_id, progress: share ?? typical, phase, note, load_allowance_ms };
+    });
+}

@@ -1,0 +1,280 @@
+/** Registers a worker with the cluster and sends its heartbeats. The worker registers again when the cluster no longer knows it. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { sentence } from "../../../process/sentence.ts";
+import type {
+  HeartbeatAnswer,
+  HeartbeatRequest,
+  Registered,
+  Registration,
+} from "../../../src/api/workers.ts";
+import { backoff } from "../../../src/client/backoff.ts";
+import { askedPause, hasCode, isRefusal } from "../../../src/client/errors.ts";
+import { type Client, ClientError } from "../../../src/client/index.ts";
+import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
+import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
+import type { PoolLog } from "../../log.ts";
+
+/** The first failed registrations are not logged, because a cluster that starts together with its pool needs a few seconds. */
+const SILENT_FAILURES = 5;
+const HEARTBEAT_RETRY_MS = 500;
+/**
+ * While the cluster refuses a circuit, the worker registers again with exponential backoff, because each registration wakes an idle cluster.
+ * If the cluster has accepted that circuit before, the interval is at most this many lease periods.
+ */
+const AGAIN_PERIODS_MAX = 4;
+
+/** No cluster grants this lease. */
+const NO_LEASE = "00000000-0000-0000-0000-000000000000.1";
+
+/** The coordinator refuses this pool. The message is one sentence. */
+export class PoolRefused extends Error {
+  override readonly name = "PoolRefused";
+}
+
+const TOKEN_ADVICE =
+  "Create a prover token with `troika token NAME prover`, and give it to the pool, for example in TROIKA_TOKEN.";
+
+function superseded(worker_id: string): PoolRefused {
+  return new PoolRefused(
+    `Another process has registered as worker ${worker_id}. Give each pool a different WORKER_ID.`,
+  );
+}
+
+/** Waits after a failed request, or until the signal is aborted. */
+export async function pause(failures: number, signal: AbortSignal, error?: ClientError): Promise<void> {
+  const pause_ms = backoff(failures, { retry_after_ms: error && askedPause(error) });
+  await sleep(pause_ms, undefined, { signal }).catch(() => {});
+}
+
+export interface Session {
+  /** Registers the worker, with retries. Concurrent calls share one registration. Resolves with undefined when `signal` is aborted. */
+  register(): Promise<Registered | undefined>;
+  /** Waits for any registration in progress, and then registers again with the current circuits. */
+  announce(): Promise<void>;
+  /** Sends a heartbeat if the held leases may have expired, so that the cluster renews them. Returns false if they remain unconfirmed. */
+  confirmLeases(): Promise<boolean>;
+  /** Sends a heartbeat now, unless the server has asked for a pause. */
+  report(): Promise<void>;
+  /** Sends heartbeats until `signal` is aborted. */
+  sendHeartbeats(): Promise<void>;
+}
+
+/** The part of a registration that changes while the pool runs. */
+export type Offer = Pick<Registration, "circuits" | "max_concurrent_tasks" | "prefetch" | "problems">;
+
+export interface SessionOptions {
+  readonly client: Client;
+  readonly log: PoolLog;
+  readonly registration: Omit<Registration, keyof Offer>;
+  readonly offer: () => Offer;
+  readonly signal: AbortSignal;
+  readonly holdsLeases: () => boolean;
+  /** Returns the held leases with their status. It is called once for each heartbeat. */
+  readonly listing: () => HeartbeatRequest["leases"];
+  readonly onRegistered: (registered: Registered, offer: Offer) => void;
+  readonly onHeartbeat: (answer: HeartbeatAnswer, listing: HeartbeatRequest["leases"]) => void;
+  /** Returns false while the pool drains and holds no lease, because it must not register again then. */
+  readonly mayRegister: () => boolean;
+  /** Whether no heartbeat is needed now. */
+  readonly skipsHeartbeat: () => boolean;
+}
+
+/** Creates the registration and heartbeat logic of one worker. The methods reject with {@link PoolRefused} if the cluster refuses the worker. */
+export function createSession(options: SessionOptions): Session {
+  const { client, log, registration, signal } = options;
+  const { worker_id, boot_id } = registration;
+  let heartbeat_interval_ms = 0;
+  let lease_ms = 0;
+  let confirmed_at = 0;
+  /** The end of the pause that the server has asked for with `Retry-After`. Retries and extra heartbeats wait for it. */
+  let quiet_until = 0;
+  /** Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log during an outage. */
+  let failure_logged_at = -Infinity;
+  /** The circuits that the cluster has accepted in any registration. */
+  const accepted = new Set<string>();
+  /**
+   * When to register again. It is set while the cluster refuses a circuit. Such a cluster may be in the middle of a restore, and then
+   * accepts the circuit after it has imported its backup.
+   */
+  let again: { readonly at: number; readonly since: number } | undefined;
+  /** The founding of the cluster that has last accepted this process. A restored cluster has another one. */
+  let founding_id: string | undefined;
+  let registering: Promise<Registered | undefined> | undefined;
+  let sending: Promise<boolean> | undefined;
+  let following: Promise<boolean> | undefined;
+
+  async function registerOnce(): Promise<Registered | undefined> {
+    for (let failures = 0; !signal.aborted; failures++) {
+      try {
+        const offer = options.offer();
+        const registered = await client.workers.register(
+          {
+            ...registration,
+            capabilities: [...systemCapabilities, ...(registration.capabilities ?? [])],
+            ...offer,
+          },
+          { signal, retry_for_ms: 0 },
+        );
+        const { circuits } = registered;
+        lease_ms = registered.lease_ms;
+        for (const circuit of circuits) accepted.add(circuit);
+        const offered = offer.circuits.map((one) => (typeof one === "string" ? one : one.name));
+        const lacking = offered.filter((name) => !circuits.includes(name));
+        const [now, since] = [Date.now(), again?.since ?? Date.now()];
+        const longest_ms = lacking.some((name) => accepted.has(name))
+          ? AGAIN_PERIODS_MAX * lease_ms
+          : Infinity;
+        const at = now + Math.min(lease_ms + now - since, longest_ms);
+        again = lacking.length > 0 ? { at, since } : undefined;
+        heartbeat_interval_ms = registered.heartbeat_interval_ms;
+        log("registered", {
+          slots: offer.max_concurrent_tasks,
+          lease_ms,
+          circuits: circuits.join(","),
+        });
+        // The pool reports its token's limit once, where it knows which circuits its settings name.
+        const is_limited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
+        if (circuits.length === 0 && offer.circuits.length > 0 && !is_limited) {
+          // The cluster's own warning is preferred, because the pool cannot tell whether the circuit is unregistered or has another key there.
+          const reason =
+            registered.warnings?.join(". ") ??
+            "they aren't registered in the cluster, or have different keys";
+          // This is only a warning, because another worker of the same pool can still get work.
+          const refused = { circuits: offered.join(","), reason };
+          log(
+            "the cluster rejected these circuits, so this worker won't receive tasks for them",
+            refused,
+            "warn",
+          );
+        }
+        options.onRegistered(registered, offer);
+        return registered;
+      } catch (error) {
+        if (signal.aborted) return undefined;
+        if (!(error instanceof ClientError)) throw error;
+        // A refusal does not end the pool while it has proofs to finish. Neither does a 401 after an earlier success, because the token file
+        // can be replaced.
+        const waits = options.holdsLeases() || (lease_ms > 0 && error.status === 401);
+        if (isRefusal(error) && !waits) {
+          const advice = hasCode(error, "unauthorized", "role-not-allowed") ? ` ${TOKEN_ADVICE}` : "";
+          throw new PoolRefused(`${sentence(error.message)}${advice}`);
+        }
+        if (failures >= SILENT_FAILURES || !error.retryable || askedPause(error)) {
+          log("not registered yet, retrying", { code: error.code, error: error.message }, "warn");
+        }
+        await pause(failures, signal, error);
+      }
+    }
+    return undefined;
+  }
+
+  function register(): Promise<Registered | undefined> {
+    registering ??= registerOnce().finally(() => {
+      registering = undefined;
+    });
+    return registering;
+  }
+
+  async function announce(): Promise<void> {
+    await registering;
+    await register();
+  }
+
+  /**
+   * Acts on a cluster that knows another process under this worker id. If that cluster has never accepted this process, it has the other
+   * one from a backup, so this process registers again. If the cluster does not answer, the next heartbeat decides.
+   */
+  async function reclaimAfterRestore(): Promise<void> {
+    // The refusal of an unknown lease names the founding, changes nothing, and is open to every prover's token.
+    const refusal = await client.workers
+      .complete(NO_LEASE, { worker_id, proof: {} }, { signal, retry_for_ms: 0 })
+      .catch((error: unknown) => error);
+    if (!(refusal instanceof ClientError) || refusal.code !== "lease-unknown") return;
+    const is_restored = founding_id !== undefined && (refusal.founding_id ?? founding_id) !== founding_id;
+    if (!is_restored) throw superseded(worker_id);
+    if (!options.mayRegister()) return;
+    log("the cluster was restored from a backup, so the pool is registering again", {}, "warn");
+    await announce();
+    founding_id = refusal.founding_id;
+  }
+
+  /**
+   * Caps a server's `Retry-After` at half the time until the leases expire. Once they have expired, the cap is one heartbeat interval, because
+   * a heartbeat can still resume them.
+   */
+  function longestPause(): number {
+    const left_ms = confirmed_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms - Date.now();
+    return left_ms > 0 ? left_ms / 2 : heartbeat_interval_ms;
+  }
+
+  async function sendHeartbeat(): Promise<boolean> {
+    const leases = options.listing();
+    try {
+      const answer = await client.workers.heartbeat(
+        worker_id,
+        { boot_id, leases },
+        { signal, retry_for_ms: 0 },
+      );
+      founding_id = answer.founding_id;
+      options.onHeartbeat(answer, leases);
+      confirmed_at = Date.now();
+      return true;
+    } catch (error) {
+      if (signal.aborted) return true;
+      if (!(error instanceof ClientError)) throw error;
+      quiet_until = Date.now() + Math.min(askedPause(error) ?? 0, longestPause());
+      if (error.code === "boot-superseded") await reclaimAfterRestore();
+      else if (error.code === "worker-unknown" && options.mayRegister()) await register();
+      else if (Date.now() - failure_logged_at >= heartbeat_interval_ms) {
+        failure_logged_at = Date.now();
+        log("heartbeat failed", { code: error.code, error: error.message }, "warn");
+      }
+      return false;
+    }
+  }
+
+  /**
+   * Sends one heartbeat at a time, so that the cluster sees each lease's changes of status in order. All calls that are made while a heartbeat
+   * is in flight share the next one.
+   */
+  function beat(): Promise<boolean> {
+    if (sending === undefined) {
+      sending = sendHeartbeat().finally(() => {
+        sending = undefined;
+      });
+      return sending;
+    }
+    following ??= sending.then(() => {
+      following = undefined;
+      return beat();
+    });
+    return following;
+  }
+
+  return {
+    register,
+    announce,
+    async confirmLeases() {
+      if (!options.holdsLeases()) confirmed_at = Date.now();
+      return Date.now() < confirmed_at + lease_ms || (Date.now() >= quiet_until && beat());
+    },
+    async report() {
+      if (Date.now() >= quiet_until) await beat();
+    },
+    async sendHeartbeats() {
+      const failures: unknown[] = [];
+      while (!signal.aborted) {
+        if (failures.length > 0) throw failures[0];
+        const asksAgain = again !== undefined && Date.now() >= again.at && registering === undefined;
+        // The registration is not awaited, because it retries until it gets an answer, and the leases need their heartbeats meanwhile.
+        if (asksAgain && options.mayRegister()) register().catch((error) => failures.push(error));
+        const answered = options.skipsHeartbeat() || (await beat());
+        const wait_ms = answered
+          ? heartbeat_interval_ms
+          : Math.max(Math.min(HEARTBEAT_RETRY_MS, heartbeat_interval_ms), quiet_until - Date.now());
+        await sleep(wait_ms, undefined, { signal }).catch(() => {});
+      }
+    },
+  };
+}

@@ -1,0 +1,351 @@
+// The cache of loaded proving keys, in the pool's main thread. All threads share one copy of a key, and concurrent proofs share one
+// load. A cancelled proof leaves its key loaded.
+//
+// Each running proof has reserved memory, which covers its key (machine/admission-control.ts). Idle keys and precomputed MSM points may take half of the
+// unreserved memory, and are evicted in LRU order. An MSM's points are precomputed once that would have saved as much work as it costs (the
+// ski-rental rule). A thread of the lowest priority computes them, and no proof waits for that.
+//
+// Derived points (switches.ts) share that half, and are the first to be evicted, because they can be read from the disk again. A running
+// derivation uses the other half. It can take hours, so it is stopped only when the whole unreserved memory is not enough. The same goes for
+// derived points that have no file. A wrong witness must not have that effect, so the fallback to snarkjs leaves their memory alone, and a
+// derivation starts only if the machine can hold both.
+
+import { EventEmitter, once } from "node:events";
+import type { Worker } from "node:worker_threads";
+import {
+  additions,
+  bestWidth,
+  type MsmSize,
+  PRECOMPUTATION_BYTES_MAX,
+  precomputationAdditions,
+  windowsOf,
+} from "../common/costs.ts";
+import type { Bases, Precomputation } from "../common/msm.ts";
+import type { DerivedBases } from "../groth16/key.ts";
+import { collectEverywhere } from "../../machine/garbage-collection.ts";
+import { type Request, START_ADDITIONS, startHelper } from "./helpers.ts";
+import type { LoadedKey } from "./protocols.ts";
+import { type Counts, type KeyHolder, Switches, type SwitchOptions } from "./switches.ts";
+
+/** A running job's use of a proving key, which keeps that key from being evicted. */
+export interface KeyUse {
+  /** The path of the zkey file, or undefined if the job does not use the built-in prover. */
+  readonly path: string | undefined;
+  /** The loaded key, once `KeyCache.load` has returned it. */
+  key?: LoadedKey | undefined;
+}
+
+interface Entry {
+  key: LoadedKey;
+  /** For each set of points, the additions that precomputed points would have saved in this key's proofs so far. */
+  readonly savings: Map<string, number>;
+}
+
+const bytesOf = (arrays: Iterable<ArrayBufferView | SharedArrayBuffer>): number =>
+  [...arrays].reduce((sum, { byteLength }) => sum + byteLength, 0);
+
+const basesOf = (key: LoadedKey | undefined): Readonly<Record<string, Bases>> => key?.bases ?? {};
+
+const pointArraysOf = (all: readonly (Bases | undefined)[]): ArrayBufferView[] =>
+  all.flatMap((bases) => (bases === undefined ? [] : [bases.points, bases.indexes]));
+
+function derivedArraysOf(key: LoadedKey | undefined): ArrayBufferView[] {
+  const { U, Q, K } = basesOf(key);
+  return pointArraysOf([U, Q, K]);
+}
+
+export const hasDerivedPoints = (key: LoadedKey): boolean => "U" in key.bases;
+
+export function withoutDerivedPoints(key: LoadedKey): LoadedKey {
+  if ("wires" in key) return key;
+  const { A, B, C, H } = key.bases;
+  return { ...key, bases: { B, A, C, H } };
+}
+
+/** Returns the arrays that the reservation of a proof covers. */
+function arraysOf(key: LoadedKey | undefined): (ArrayBufferView | SharedArrayBuffer)[] {
+  if (key === undefined) return [];
+  const { bases, ...fields } = withoutDerivedPoints(key);
+  const arrays = Object.values<unknown>(fields)
+    .flat()
+    .filter((field) => field instanceof SharedArrayBuffer || ArrayBuffer.isView(field));
+  return [...arrays, ...pointArraysOf(Object.values(bases))];
+}
+
+const precomputedPointsOf = (key: LoadedKey | undefined): Float64Array[] =>
+  Object.values(basesOf(key)).flatMap(({ precomputation }) => precomputation?.points ?? []);
+
+function withPrecomputations(
+  key: LoadedKey,
+  precomputationOf?: (name: string, bases: Bases) => Precomputation | undefined,
+): LoadedKey {
+  const changed = Object.entries(basesOf(key)).map(([name, bases]) => [
+    name,
+    { ...bases, precomputation: precomputationOf?.(name, bases) },
+  ]);
+  return { ...key, bases: Object.fromEntries(changed) };
+}
+
+/** Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a changed key has a new path. */
+export class KeyCache {
+  /** The least recently used key comes first. */
+  readonly #entries = new Map<string, Entry>();
+  readonly #uses = new Set<KeyUse>();
+  /** The paths of the keys that are being loaded. */
+  readonly #loading = new Set<string>();
+  readonly #events = new EventEmitter().setMaxListeners(0);
+  readonly #spareBytes: () => number;
+  readonly #switches: Switches;
+  #building: { readonly helper: Worker; readonly bytes: number } | undefined;
+
+  /** @param spareBytes returns the memory that no running proof has reserved */
+  constructor(spareBytes: () => number, options: SwitchOptions = {}) {
+    this.#spareBytes = spareBytes;
+    const holder: KeyHolder = {
+      // The derived points replace the precomputation of H.
+      roomForPoints: (path) =>
+        this.#room() + (basesOf(this.#entries.get(path)?.key).H?.precomputation?.points.byteLength ?? 0),
+      roomForDerivation: (path) => {
+        const beside_fallback = options.fallbacks?.bytes_beside_fallback ?? Infinity;
+        const lasting =
+          beside_fallback - this.#costlyBytes() - bytesOf(arraysOf(this.#entries.get(path)?.key));
+        return Math.min(this.#spareBytes() / 2, this.#slack(), lasting);
+      },
+      setDerived: (path, derived) => this.#setDerived(path, derived),
+    };
+    this.#switches = new Switches(holder, options);
+    options.fallbacks?.protect(() => this.#protectedBytes());
+  }
+
+  /** The unreserved memory that this cache doesn't use. */
+  get freeBytes(): number {
+    return this.#slack();
+  }
+
+  /** The memory that `begin` could free only by waiting for other proofs, or by wasting a derivation. */
+  get pinnedBytes(): number {
+    return Math.max(this.#protectedBytes(), this.#bytesInUse());
+  }
+
+  /**
+   * Call this before each job of a proving thread, and `end` after the job. The job's memory reservation leaves less room for the cache, so
+   * this evicts derived points, idle keys and precomputed points until the cache fits again.
+   */
+  async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
+    // Precomputed and derived points cannot be freed while a running proof reads them. So the new job waits while those points exceed the
+    // unreserved memory.
+    while (this.#bytesInUse() > Math.max(0, this.#spareBytes()))
+      await once(this.#events, "change", { signal });
+    const use: KeyUse = { path };
+    this.#uses.add(use);
+    this.#evict((other) => this.#switches.isCostly(other));
+    if (this.#slack() < 0) {
+      this.#switches.stop();
+      this.#evict(() => false);
+    }
+    return use;
+  }
+
+  /**
+   * Returns the key at `use.path` from the cache, or loads it with `read`. Only one caller at a time reads a key, and the others wait for
+   * it. If that read fails or is cancelled, the next caller tries.
+   */
+  async load(
+    use: KeyUse,
+    read: () => Promise<LoadedKey | undefined>,
+    signal?: AbortSignal,
+  ): Promise<LoadedKey | undefined> {
+    const { path = "" } = use;
+    while (this.#loading.has(path)) await once(this.#events, "change", { signal });
+    use.key = this.#entries.get(path)?.key;
+    if (use.key !== undefined)
+      return hasDerivedPoints(use.key)
+        ? { ...use.key, expected_sizes: this.#switches.sizesOf(path) }
+        : use.key;
+    this.#loading.add(path);
+    try {
+      use.key = await read();
+      if (use.key !== undefined) this.#keep(path, use.key);
+      return use.key;
+    } finally {
+      this.#loading.delete(path);
+      this.#events.emit("change");
+    }
+  }
+
+  /**
+   * Marks a key as recently used after a proof, and adds up the work that precomputed points would have saved in each of its MSMs. It
+   * starts a precomputation once those savings reach its cost, if the points fit into memory and no other precomputation is running.
+   */
+  count(path: string, msm_sizes: readonly MsmSize[]): void {
+    const entry = this.#entries.get(path);
+    if (entry === undefined) return;
+    this.#entries.delete(path);
+    this.#entries.set(path, entry);
+    for (const [msm, size] of msm_sizes) {
+      const bases = basesOf(entry.key)[msm];
+      // Derived points can be evicted during a proof.
+      if (bases === undefined) continue;
+      const width = bestWidth(size, true);
+      const saved = additions(size, bestWidth(size, false), false) - additions(size, width, true);
+      const savings = (entry.savings.get(msm) ?? 0) + saved;
+      entry.savings.set(msm, savings);
+      const bytes = windowsOf(width) * bases.points.byteLength;
+      const pays =
+        bases.precomputation === undefined &&
+        savings >= START_ADDITIONS + precomputationAdditions(bases.indexes.length);
+      if (pays && this.#building === undefined && bytes <= Math.min(PRECOMPUTATION_BYTES_MAX, this.#room()))
+        void this.#build(entry, msm, bases, width, bytes);
+    }
+  }
+
+  /** Adds up the work that derived points would have saved in a Groth16 proof, and obtains them once they pay. */
+  countOnDomain(path: string, counts: Counts): void {
+    const key = this.#entries.get(path)?.key;
+    if (key !== undefined && !("wires" in key)) this.#switches.count(path, key, counts);
+  }
+
+  /**
+   * Call this when a proof has failed with the derived points of `spoiled`. They are wrong only if that proof was invalid, and has then
+   * succeeded without them. A crash or a lack of memory can have other causes, so the points then only leave the memory.
+   */
+  async dropDerived(path: string, spoiled: LoadedKey, circuit: string, were_invalid: boolean): Promise<void> {
+    // Another proof may already have dropped them.
+    if (basesOf(this.#entries.get(path)?.key).U?.points !== basesOf(spoiled).U?.points) return;
+    if (were_invalid) await this.#switches.discard(path, circuit);
+    else this.#switches.evict(path);
+  }
+
+  end(use: KeyUse): void {
+    const { path = "", key } = use;
+    this.#uses.delete(use);
+    // The cached key's precomputed or derived points changed during the proof. All threads collect their garbage to free the version that
+    // the proof used.
+    if (key !== undefined && key !== this.#entries.get(path)?.key) collectEverywhere();
+    this.#events.emit("change");
+  }
+
+  /** Evicts a key, unless a running job uses it. Such a key stays in memory anyway, so the next proof would load a second copy. */
+  forget(path: string): void {
+    if (this.#isInUse(path) || !this.#entries.delete(path)) return;
+    this.#switches.forget(path);
+    collectEverywhere();
+  }
+
+  async close(): Promise<void> {
+    this.#entries.clear();
+    await Promise.all([this.#building?.helper.terminate(), this.#switches.close()]);
+  }
+
+  /** Shrinks the cache to its budget. A key that `isProtected` accepts loses only its precomputed points. */
+  #evict(isProtected: (path: string) => boolean): void {
+    for (const path of this.#entries.keys())
+      if (!isProtected(path) && this.#room() < 0) this.#switches.evict(path);
+    for (const [other, { key }] of this.#entries) {
+      if (this.#room() >= 0) break;
+      if (!this.#isInUse(other) && !isProtected(other)) this.forget(other);
+      else if (precomputedPointsOf(key).length > 0) this.#keep(other, withPrecomputations(key));
+    }
+    if (this.#room() < 0) void this.#building?.helper.terminate();
+  }
+
+  #setDerived(path: string, derived: DerivedBases | undefined): void {
+    const entry = this.#entries.get(path);
+    if (entry === undefined) return;
+    // No proof reads the precomputations of the points that the derived points replace.
+    const replaced = derived === undefined ? [] : derived.K === undefined ? ["H"] : ["H", "C"];
+    const key = withPrecomputations(withoutDerivedPoints(entry.key), (name, { precomputation }) =>
+      replaced.includes(name) ? undefined : precomputation,
+    );
+    entry.key = { ...key, bases: { ...key.bases, ...derived } } as LoadedKey;
+    for (const msm of [...replaced, "U", "Q", "K"]) entry.savings.delete(msm);
+    collectEverywhere();
+  }
+
+  #keep(path: string, key: LoadedKey): void {
+    if (this.#entries.has(path)) collectEverywhere();
+    this.#entries.set(path, { key, savings: new Map() });
+  }
+
+  #isInUse(path: string): boolean {
+    return [...this.#uses].some((use) => use.path === path);
+  }
+
+  #keysInUse(): (LoadedKey | undefined)[] {
+    return Array.from(this.#uses, ({ key }) => key);
+  }
+
+  /** Returns the bytes of the precomputed and derived points that running proofs read. They stay in memory even after their eviction. */
+  #bytesInUse(): number {
+    const keys = this.#keysInUse();
+    return bytesOf(new Set([...keys.flatMap(precomputedPointsOf), ...keys.flatMap(derivedArraysOf)]));
+  }
+
+  /** Returns the bytes that would be expensive to lose: a running derivation, derived points without a file, and the keys of both. */
+  #costlyBytes(): number {
+    const costly = [...this.#entries].filter(([path]) => this.#switches.isCostly(path));
+    const arrays = costly.flatMap(([, { key }]) => [...arraysOf(key), ...derivedArraysOf(key)]);
+    return bytesOf(arrays) + this.#switches.bytesOf("derivation");
+  }
+
+  /** Returns the unreserved memory with which `begin` keeps everything costly. That includes what it cannot free at once. */
+  #protectedBytes(): number {
+    const costly = this.#costlyBytes();
+    return costly === 0 ? 0 : costly + this.#bytesInUse() + this.#arrivingBytes();
+  }
+
+  /** Returns the bytes of the points that are being precomputed or read. */
+  #arrivingBytes(): number {
+    return (this.#building?.bytes ?? 0) + this.#switches.bytesOf("reads");
+  }
+
+  /**
+   * Returns the size of the cache, together with the `further` arrays. Keys in use do not count, because the reservations of their proofs
+   * cover them, but their precomputed and derived points do.
+   */
+  #size(further: readonly ArrayBufferView[] = []): number {
+    const kept = Array.from(this.#entries.values(), ({ key }) => key);
+    const idle = [...this.#entries].flatMap(([path, { key }]) => (this.#isInUse(path) ? [] : arraysOf(key)));
+    const precomputed = [...kept, ...this.#keysInUse()].flatMap(precomputedPointsOf);
+    const extra = new Set([...precomputed, ...kept.flatMap(derivedArraysOf), ...further]);
+    return bytesOf(idle) + bytesOf(extra) + this.#arrivingBytes();
+  }
+
+  /**
+   * Returns the bytes by which the cache may still grow, or a negative number if it is too large. Its budget is half of the unreserved
+   * memory, or less if a derivation needs more than the other half.
+   */
+  #room(): number {
+    return Math.min(Math.max(0, this.#spareBytes()) / 2 - this.#size(), this.#slack());
+  }
+
+  /** Returns the unreserved memory that nothing uses, not even a derivation, or evicted points that a running proof still reads. */
+  #slack(): number {
+    const size = this.#size(this.#keysInUse().flatMap(derivedArraysOf));
+    return Math.max(0, this.#spareBytes()) - size - this.#switches.bytesOf("derivation");
+  }
+
+  /**
+   * Precomputes the points of one MSM in a new thread. It first resets the MSM's recorded savings, so that a failed attempt is repeated
+   * only after further proofs have justified its cost again.
+   */
+  async #build(entry: Entry, msm: string, bases: Bases, width: number, bytes: number): Promise<void> {
+    entry.savings.delete(msm);
+    const helper = startHelper()?.on("error", () => {});
+    if (helper === undefined) return;
+    this.#building = { helper, bytes };
+    helper.once("message", (precomputation: Precomputation) => {
+      entry.key = withPrecomputations(entry.key, (name, old) =>
+        name === msm && old.points === bases.points ? precomputation : old.precomputation,
+      );
+      // The points now count as part of their key, and must not count twice until the thread has exited.
+      this.#building = { helper, bytes: 0 };
+      void helper.terminate();
+    });
+    helper.postMessage({ type: "precompute", bases, width } satisfies Request);
+    await once(helper, "exit").catch(() => {});
+    this.#building = undefined;
+    // The result is garbage if its key or its derived points were evicted in the meantime.
+    collectEverywhere();
+  }
+}

@@ -1,0 +1,57 @@
+/** Explains why a witness calculator rejected an input. The messages contain names and counts, never values. */
+import { nearMiss } from "../../../src/config/near-miss.ts";
+import { declarationOf, type ListedInput } from "../../../src/proofs/input-list.ts";
+import { rootOf } from "../../../src/proofs/signal-input.ts";
+import type { WrongSignals } from "./calculator.ts";
+
+const LISTED_MAX = 12;
+
+function listOf(items: readonly string[]): string {
+  const shown =
+    items.length > LISTED_MAX ? [...items.slice(0, LISTED_MAX), `${items.length - LISTED_MAX} more`] : items;
+  return shown.length < 2 ? shown.join("") : `${shown.slice(0, -1).join(", ")} and ${shown.at(-1)}`;
+}
+
+const values = (count: number): string => `${count} ${count === 1 ? "value" : "values"}`;
+
+/** @param inputs The circuit's input list, if it was registered with one. */
+export function explainSignals(
+  circuit: string,
+  { mistake, names }: WrongSignals,
+  inputs: readonly ListedInput[] = [],
+): string {
+  if (mistake.type === "length")
+    return `${mistake.name} needs ${values(mistake.expected)}, but has ${mistake.found}.`;
+  const expects = inputs.length === 0 ? "" : ` ${circuit} expects ${listOf(inputs.map(declarationOf))}.`;
+  const given = new Set(names);
+  // A bus can also be given as one flat array.
+  const missing = inputs
+    .map(({ name }) => name)
+    .filter((name) => !given.has(name) && !given.has(rootOf(name)));
+  if (mistake.type === "total") {
+    if (missing.length > 0)
+      return `the input is missing ${listOf(missing.map((name) => `"${name}"`))}.${expects}`;
+    const advice = expects || " Check for a missing signal, or an array of the wrong length.";
+    return `${circuit} needs ${values(mistake.expected)} in total, but the input has ${mistake.found}.${advice}`;
+  }
+  const unknown = `${circuit} has no input ${JSON.stringify(mistake.name)}.`;
+  const closest = nearMiss(mistake.name, missing);
+  if (closest !== undefined) return `${unknown} Did you mean "${closest}"?`;
+  if (mistake.name.startsWith("input."))
+    return `${unknown} The signals seem to be wrapped in "input" twice. Remove one wrapper.`;
+  return unknown + expects;
+}
+
+/**
+ * Rewords circom's trace of a failed constraint or `assert`, which starts at the innermost template. The
+ * words "Assert Failed" remain, because programs that were written for snarkjs look for them.
+ */
+export function explainTrace(message: string): string {
+  const frames = Array.from(
+    message.matchAll(/Error in template (\S+?)(?:_\d+)? line: (\d+)/g),
+    ([, template, line]) => `${template}, line ${line}`,
+  );
+  if (!message.startsWith("Assert Failed")) return `the witness calculator failed on this input: ${message}`;
+  const where = frames.length === 0 ? "" : ` in template ${frames.join(", called from ")}`;
+  return `a constraint failed${where} (Assert Failed).`;
+}

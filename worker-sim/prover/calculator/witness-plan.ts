@@ -1,0 +1,85 @@
+// Runs the calculators that recompiled-calculators.ts has chosen for a job, in its proving thread. In both files,
+// "the original" is the thread's cached calculator, whose rejections job-witness.ts rechecks with the unmodified wasm.
+
+import { hash } from "node:crypto";
+import { crc32 } from "node:zlib";
+import type { SignalValues } from "../../../src/proofs/signal-input.ts";
+import { collectNow } from "../../machine/garbage-collection.ts";
+import { type Calculator, NoWitness } from "./calculator.ts";
+import type { Recompiled } from "../recompiler/recompile.ts";
+
+/** The progress of a job's witness. The last two are the outcomes of a comparison. */
+export const STATE = { notStarted: 0, calculating: 1, calculated: 2, agreed: 3, disagreed: 4 };
+
+const FIELDS = {
+  state: 0,
+  /** How long the original calculator took, or 0 if it didn't produce a witness. */
+  originalMs: 1,
+  /** The CRC of a `calculated` witness. After a failed proof, it shows whether the calculator was to blame. */
+  checksum: 2,
+  /** The original's CPU time, which a busy machine doesn't inflate. */
+  originalCpuMs: 3,
+};
+type Field = keyof typeof FIELDS;
+
+export interface WitnessPlan {
+  /** Without it, only the original calculator runs. */
+  readonly recompiled: Recompiled | undefined;
+  /** Whether to run both calculators. The proof then uses the original's witness. */
+  readonly compare: boolean;
+  /** Shared memory, which the main thread can read even during a hang or after a crash. */
+  readonly report: Int32Array;
+}
+
+export function newPlan(recompiled?: Recompiled, compare = false): WitnessPlan {
+  return {
+    recompiled,
+    compare,
+    report: new Int32Array(new SharedArrayBuffer(4 * Object.keys(FIELDS).length)),
+  };
+}
+
+export const reported = ({ report }: WitnessPlan, field: Field): number =>
+  Atomics.load(report, FIELDS[field]);
+
+/** Older versions of Node can measure only the entire process. */
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage();
+  return (user + system) / 1_000;
+}
+
+export function calculateAsPlanned(
+  plan: WitnessPlan,
+  calculator: Calculator,
+  signals: SignalValues,
+): Uint8Array {
+  const report = (field: Field, value: number) => Atomics.store(plan.report, FIELDS[field], value);
+  function runOriginal(): Uint8Array {
+    const [startMs, startCpuMs] = [performance.now(), cpuMs()];
+    const witness = calculator.calculate(signals);
+    report("originalMs", performance.now() - startMs);
+    report("originalCpuMs", cpuMs() - startCpuMs);
+    return witness;
+  }
+  function runChosen(): Uint8Array {
+    report("state", STATE.calculating);
+    const witness = plan.recompiled ? calculator.calculateWith(plan.recompiled, signals) : runOriginal();
+    report("checksum", crc32(witness));
+    report("state", STATE.calculated);
+    return witness;
+  }
+  const digestOf = (run: () => Uint8Array) => hash("sha256", run());
+
+  if (!plan.compare) return runChosen();
+  // The proof has reserved memory for only one instance and one witness.
+  const digest = digestOf(runChosen);
+  collectNow();
+  try {
+    const original = runOriginal();
+    report("state", hash("sha256", original) === digest ? STATE.agreed : STATE.disagreed);
+    return original;
+  } catch (error) {
+    if (error instanceof NoWitness) report("state", STATE.disagreed);
+    throw error;
+  }
+}

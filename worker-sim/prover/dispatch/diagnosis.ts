@@ -1,0 +1,156 @@
+// Finds out why a registered circom circuit yields no valid proof: a wrong witness file, a wasm that doesn't
+// match the zkey, or a faulty machine. The cluster takes several `no-proof` failures in a row for a broken
+// machine, so the first two need their own error codes. Those codes fail the task permanently, so we blame
+// the machine unless there is evidence against the files.
+
+import { randomUUID } from "node:crypto";
+import { hashOf } from "../../artifacts/fetch-file.ts";
+import { builtInFiles, zkeyOf } from "../files/built-in-files.ts";
+import { damagedCopy } from "../files/damaged-copy.ts";
+import type { Dispatcher } from "./dispatch.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import type { ThreadJob, ThreadResult } from "../thread-job.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+
+/** Whether earlier attempts confirm that a task's witness doesn't satisfy the proving key. */
+export type ConfirmsWrongWitness = (
+  job: ProofJob & { readonly fingerprint: string },
+  signal: AbortSignal,
+) => Promise<boolean>;
+
+export interface Attempt {
+  readonly job: ProofJob;
+  readonly order: ThreadJob;
+  readonly zkeySha256: string | undefined;
+  /** The hash of the witness file, if the task supplied one. */
+  readonly witnessSha256: string | undefined;
+  readonly signal: AbortSignal;
+  readonly beforeSnarkjs: (() => Promise<void>) | undefined;
+}
+
+/** Returns a function that proves a task, or throws a `ProverError` with the cause of the failure. */
+export function diagnosingProver(
+  { run, forget }: Pick<Dispatcher, "run" | "forget">,
+  confirms: ConfirmsWrongWitness,
+): (attempt: Attempt) => Promise<ThreadResult> {
+  /**
+   * What we know about each pair of wasm and zkey. Two builds can agree on some inputs, so every task is
+   * still tried, and a pair that has ever produced a valid proof always gets the full diagnosis.
+   */
+  const pairs = new Map<string, "proved" | "mismatched">();
+  /** The paths of the keys that were once damaged. Such a copy stays loaded for as long as other proofs use it. */
+  const suspectKeys = new Set<string>();
+
+  /** Whether this machine can prove a witness that is known to be right. The circuit is tiny, so it needs no memory reservation. */
+  async function passesSelfTest(signal: AbortSignal): Promise<boolean> {
+    const [circuit, input] = ["preimage", { preimage: ["1", "2"], context: "3" }];
+    const job = { circuit, task_id: randomUUID(), input, files: builtInFiles(circuit) };
+    return run(job, signal).then(
+      ({ type }) => type === "proved",
+      (error: unknown) => (error instanceof ProverError ? false : Promise.reject(error)),
+    );
+  }
+
+  /** Throws unless the key and the task's witness on disk still have their hashes. The thread checks the wasm. */
+  async function assertIntact({ order, zkeySha256, witnessSha256, signal }: Attempt): Promise<void> {
+    const zkey = zkeyOf(order);
+    const witness = order.task_files?.witness;
+    const sha256Of = async (path: string) => (await hashOf(path, signal)).digest("hex");
+    if ((await sha256Of(zkey)) !== zkeySha256) {
+      suspectKeys.add(zkey);
+      forget(zkey);
+      throw await damagedCopy(zkey, `the proving key of ${order.circuit}`);
+    }
+    if (witness !== undefined && (await sha256Of(witness)) !== witnessSha256)
+      throw new ProverError("files-missing", "this machine's copy of the task's witness is damaged");
+  }
+
+  /** Returns the failure's fingerprint, or throws if anything suggests that this machine is at fault. */
+  async function ruleOutMachine(attempt: Attempt, fingerprint: string | undefined): Promise<string> {
+    const { order, signal } = attempt;
+    await assertIntact(attempt);
+    if (fingerprint === undefined) {
+      // The loaded copy of the key may be what is damaged.
+      forget(zkeyOf(order));
+      throw new ProverError(
+        "prover-crashed",
+        `two proofs of ${order.circuit} failed, but not as they would for a wrong witness. This machine may be faulty, or the circuit may be registered with a damaged key`,
+      );
+    }
+    if (!(await passesSelfTest(signal)))
+      throw new ProverError(
+        "prover-crashed",
+        `this machine found no valid proof of ${order.circuit}, and also failed to prove a built-in circuit`,
+      );
+    return fingerprint;
+  }
+
+  function proveOrFingerprint(
+    { order, signal, beforeSnarkjs }: Attempt,
+    isMismatched = false,
+  ): Promise<ThreadResult> {
+    const isSuspect = suspectKeys.has(zkeyOf(order));
+    const job = {
+      ...order,
+      diagnose: true,
+      is_key_suspect: isSuspect,
+      is_mismatched: isMismatched && !isSuspect,
+    };
+    return run(job, signal, beforeSnarkjs);
+  }
+
+  async function proveFromWitness(attempt: Attempt): Promise<ThreadResult> {
+    const { job, signal } = attempt;
+    const result = await proveOrFingerprint(attempt).catch(async (error: unknown) => {
+      if (error instanceof ProverError && !error.retryable) await assertIntact(attempt);
+      throw error;
+    });
+    if (result.type !== "unproved") return result;
+    const fingerprint = await ruleOutMachine(attempt, result.fingerprint);
+    const verdict = `the task's witness does not satisfy the proving key of ${job.circuit}`;
+    if (!(await confirms({ ...job, fingerprint }, signal))) throw unconfirmed(verdict);
+    throw new ProverError(
+      "invalid-input",
+      `${verdict}. Check that it was calculated with the same build of the circuit.`,
+    );
+  }
+
+  async function proveFromWasm(attempt: Attempt): Promise<ThreadResult> {
+    const { job, order, signal } = attempt;
+    const pair = `${order.wasm_sha256} ${attempt.zkeySha256}`;
+    const isKnown = () => pairs.get(pair) === "mismatched";
+    const result = await proveOrFingerprint(attempt, isKnown());
+    if (result.type !== "unproved") {
+      pairs.set(pair, "proved");
+      return result;
+    }
+    const fingerprint = await ruleOutMachine(attempt, result.fingerprint);
+    const files = `the wasm and zkey of ${job.circuit}`;
+    if (!isKnown() && !(await confirms({ ...job, fingerprint }, signal)))
+      throw unconfirmed(`${files} don't seem to match`);
+    if (!pairs.has(pair)) pairs.set(pair, "mismatched");
+    const cause = isKnown()
+      ? "They probably come from different builds."
+      : "Other inputs work, so either they come from slightly different builds, or this input violates a constraint that the wasm doesn't check.";
+    throw new ProverError(
+      "wasm-mismatch",
+      `${files} don't match. ${cause} Rebuild both. Unless troika start --watch reloads them, register them under a new name with --try input.json.`,
+    );
+  }
+
+  return (attempt) => {
+    const { job, order, witnessSha256, signal, beforeSnarkjs } = attempt;
+    if (witnessSha256 !== undefined) return proveFromWitness(attempt);
+    // If a witness command has ever worked for this circuit, its pool can prove the task without the wasm.
+    const dependsOnWasm = order.task_files?.witness === undefined && !job.calculators?.length;
+    return dependsOnWasm && order.wasm_sha256 !== undefined
+      ? proveFromWasm(attempt)
+      : run(order, signal, beforeSnarkjs);
+  };
+}
+
+function unconfirmed(verdict: string): ProverError {
+  return new ProverError("input-unconfirmed", `${verdict}. Another attempt will confirm that`, {
+    fault: "machine",
+  });
+}

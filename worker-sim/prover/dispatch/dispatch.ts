@@ -1,0 +1,193 @@
+// Chooses the prover for each job of the threads: the built-in prover with a shared key, or else snarkjs.
+//
+// An invalid proof of the built-in prover means a wrong witness or a fault of its arithmetic. Only a second proof, by snarkjs, can
+// tell which. If snarkjs succeeds, it makes all later proofs with that key. If it fails too, it is not asked about that task again.
+//
+// A faulty machine makes both provers fail too. So the result of a job with `diagnose` has a fingerprint only if two proofs have failed
+// in exactly the same way. One of them is by snarkjs, possibly in an earlier attempt, unless the circuit's files are known not to match.
+// If the built-in prover can't be used, snarkjs makes both.
+//
+// If the failed proof used derived points, the built-in prover first tries again without them. They are discarded only if that succeeds.
+
+import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
+import type { LoadedKey } from "../built-in/protocols.ts";
+import type { SwitchOptions } from "../built-in/switches.ts";
+import { zkeyOf } from "../files/built-in-files.ts";
+import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
+import type { ThreadAnswer, ThreadJob, ThreadResult, Unproved } from "../thread-job.ts";
+
+/** The dispatcher remembers this many tasks whose failure snarkjs has confirmed, and then forgets the oldest. */
+const CONFIRMED_MAX = 100_000;
+/** Derived points can cause these errors. All others come from the task's input or from the circuit's files. */
+const PROVER_FAILURES: readonly ProverErrorCode[] = ["prover-crashed", "out-of-memory"];
+
+/** Runs one job on a free thread. With a key, the built-in prover makes the proof. */
+export type RunOnThread = (
+  job: ThreadJob,
+  key: LoadedKey | undefined,
+  signal: AbortSignal | undefined,
+) => Promise<ThreadAnswer>;
+
+export interface DispatchOptions extends SwitchOptions, RecompileOptions {
+  /** snarkjs makes all proofs. */
+  readonly off?: boolean;
+  /** Returns the memory that running proofs have not reserved. Without it, keys stay loaded in any number. */
+  readonly spareBytes?: () => number;
+  /** snarkjs has made a proof at which the built-in prover had failed, and now makes all proofs with this key. */
+  readonly onFault?: (circuit: string) => void;
+}
+
+export interface Dispatcher {
+  /**
+   * Waits for a free thread. Rejects with `ProverError` or an `AbortError`.
+   * @param beforeSnarkjs is awaited before snarkjs proves, so that the caller can reserve its memory
+   */
+  run(job: ThreadJob, signal?: AbortSignal, beforeSnarkjs?: () => Promise<void>): Promise<ThreadResult>;
+  /** Whether the built-in prover will be tried with this key. */
+  triesBuiltIn(zkey: string): boolean;
+  /** Frees the memory of a key that is no longer needed, or whose file is damaged. */
+  forget(zkey: string): void;
+  close(): Promise<void>;
+}
+
+export function createDispatcher(runOnThread: RunOnThread, options: DispatchOptions): Dispatcher {
+  const spareBytes = (): number => (options.spareBytes?.() ?? Infinity) - calculators.bytes;
+  const keys = new KeyCache(spareBytes, options);
+  const calculators = new RecompiledCalculators(
+    { freeBytes: () => keys.freeBytes, availableBytes: () => spareBytes() - keys.pinnedBytes },
+    options,
+  );
+  /** The paths of the keys that the built-in prover does not accept, or at which it has failed. */
+  const for_snarkjs = new Map<string, "unsuited" | "failed">();
+  const confirmed = new Set<string>();
+  /** The fingerprint on which two proofs have agreed, by task, oldest first. */
+  const diagnosed = new Map<string, string>();
+  const triesBuiltIn = (zkey: string) => !options.off && !for_snarkjs.has(zkey);
+
+  async function ask(
+    ...[job, ...rest]: Parameters<RunOnThread>
+  ): Promise<Exclude<ThreadAnswer, { type: "failed" | "miscalculated" }>> {
+    const answer = await runOnThread(job, ...rest);
+    if (answer.type === "miscalculated") return ask({ ...job, original_wasm: true }, ...rest);
+    if (answer.type === "failed")
+      throw new ProverError(answer.code, answer.message, { unsatisfiedKey: answer.unsatisfiedKey });
+    return answer;
+  }
+
+  /** Proves with a loaded key. No failure is final until it has also occurred without derived points. */
+  async function proveWith(job: ThreadJob, key: LoadedKey, signal?: AbortSignal) {
+    const proving = calculators.run(job, signal, (planned, abort) => ask(planned, key, abort));
+    if (!hasDerivedPoints(key)) return proving;
+    const first = await proving.catch(async (error: unknown) => {
+      if (!(error instanceof ProverError && PROVER_FAILURES.includes(error.code))) throw error;
+      // The second try may lack memory too, and the next attempt must then find more.
+      if (error.code === "out-of-memory") await keys.dropDerived(zkeyOf(job), key, job.circuit, false);
+      return undefined;
+    });
+    if (first?.type === "proved") return first;
+    const second = await ask(job, withoutDerivedPoints(key), signal);
+    if (second.type === "proved") await keys.dropDerived(zkeyOf(job), key, job.circuit, first !== undefined);
+    return second;
+  }
+
+  /** Returns undefined if the built-in prover can't load the key. */
+  async function proveBuiltIn(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult | undefined> {
+    const zkey = zkeyOf(job);
+    async function load(): Promise<LoadedKey | undefined> {
+      if (!triesBuiltIn(zkey)) return undefined;
+      const answer = await ask({ ...job, input: undefined, load_key: true }, undefined, signal);
+      if (answer.type === "unsuited") for_snarkjs.set(zkey, "unsuited");
+      return answer.type === "loaded" ? answer.key : undefined;
+    }
+    calculators.shrink();
+    const use = await keys.begin(zkey, signal);
+    try {
+      const key = await keys.load(use, load, signal);
+      const answer = key && (await proveWith(job, key, signal));
+      if (answer?.type === "unproved") return answer;
+      if (answer?.type !== "proved") return undefined;
+      const { msm_sizes, domain_sizes, ...proved } = answer;
+      if (msm_sizes !== undefined) keys.count(zkey, msm_sizes);
+      if (msm_sizes !== undefined && domain_sizes !== undefined)
+        keys.countOnDomain(zkey, { circuit: job.circuit, msm_sizes, domain_sizes });
+      return proved;
+    } finally {
+      keys.end(use);
+    }
+  }
+
+  async function runWithoutKey(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult> {
+    calculators.shrink();
+    // The proof follows the witness command, so its key must not be evicted as an idle one.
+    const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
+    const answer = await ask(job, undefined, signal).finally(() => keys.end(use));
+    if (answer.type !== "loaded" && answer.type !== "unsuited") return answer;
+    throw new Error(`a thread answered ${answer.type}`);
+  }
+
+  function rememberFailure(task_id: string): void {
+    const [oldest = ""] = confirmed.add(task_id);
+    if (confirmed.size > CONFIRMED_MAX) confirmed.delete(oldest);
+  }
+
+  function isDiagnosed({ task_id, is_key_suspect }: ThreadJob, { fingerprint }: Unproved): boolean {
+    return !is_key_suspect && fingerprint !== undefined && diagnosed.get(task_id) === fingerprint;
+  }
+
+  /** Combines two tries at a proof. If both have failed, the result keeps the fingerprint only if they agree on it. */
+  function compare(job: ThreadJob, made: Unproved, other: ThreadResult): ThreadResult {
+    if (other.type !== "unproved") return other;
+    const fingerprint = other.fingerprint === made.fingerprint ? made.fingerprint : undefined;
+    if (fingerprint === undefined) return { type: "unproved" };
+    const [oldest = ""] = diagnosed.set(job.task_id, fingerprint).keys();
+    if (diagnosed.size > CONFIRMED_MAX) diagnosed.delete(oldest);
+    return made;
+  }
+
+  return {
+    async run(job, signal, beforeSnarkjs) {
+      if ((job.witness_file ?? job.signals_file ?? job.to_verify) !== undefined)
+        return runWithoutKey(job, signal);
+      const zkey = zkeyOf(job);
+      const first = triesBuiltIn(zkey) ? await proveBuiltIn(job, signal) : undefined;
+      if (first?.type === "proved") return first;
+      if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
+      if (first?.type === "unproved" && job.is_mismatched) {
+        // Reload the key, because a damaged copy in memory would also fail twice in the same way.
+        keys.forget(zkey);
+        const second = await proveBuiltIn(job, signal);
+        if (second !== undefined) return compare(job, first, second);
+      }
+      if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);
+      const is_fallback = triesBuiltIn(zkey) || for_snarkjs.get(zkey) === "failed";
+      await beforeSnarkjs?.();
+      const made = await runWithoutKey({ ...job, is_fallback }, signal).catch((error: unknown) => {
+        // A crash or a cancellation confirms nothing.
+        if (error instanceof ProverError && error.code === "no-proof") rememberFailure(job.task_id);
+        throw error;
+      });
+      if (made.type === "unproved") {
+        if (first === undefined && isDiagnosed(job, made)) return made;
+        return compare(job, made, first ?? (await runWithoutKey({ ...job, is_fallback }, signal)));
+      }
+      // Of several fallbacks with one key, only the first reports the fault.
+      if (triesBuiltIn(zkey)) {
+        for_snarkjs.set(zkey, "failed");
+        keys.forget(zkey);
+        options.onFault?.(job.circuit);
+      }
+      return made;
+    },
+    triesBuiltIn,
+    forget(zkey) {
+      calculators.forget(zkey);
+      keys.forget(zkey);
+      // The file may have been damaged, in which case the failures of snarkjs confirm nothing.
+      confirmed.clear();
+    },
+    async close() {
+      await Promise.all([keys.close(), calculators.close()]);
+    },
+  };
+}

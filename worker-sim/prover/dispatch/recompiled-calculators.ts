@@ -1,0 +1,258 @@
+// Decides when to recompile a witness calculator (recompiler/), and supervises each use of the result. It runs
+// in the pool's main thread, and only for the built-in prover, which verifies every proof.
+//
+// A calculator is recompiled once its witnesses have taken so long that recompiling would already have paid
+// off (the ski-rental rule). Until then, and whenever memory is short, jobs use the original.
+//
+// Only the original may fail a task. If a job with the recompiled calculator ends in anything but a valid
+// proof, it runs again with the original. An underconstrained circuit can turn a wrong witness into a valid
+// proof, so the first witness and a sample of later ones are also compared. After any disagreement, the
+// process uses only the original.
+//
+// The timings depend on private inputs, so they are never logged.
+
+import { stat } from "node:fs/promises";
+import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
+import { collectEverywhere } from "../../machine/garbage-collection.ts";
+import { builtInFiles } from "../files/built-in-files.ts";
+import { recompileInBackground } from "../recompiler/background.ts";
+import type { Recompiled } from "../recompiler/recompile.ts";
+import type { ThreadAnswer, ThreadJob } from "../thread-job.ts";
+import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witness-plan.ts";
+
+/** Recompiling takes up to two seconds, including V8's compilers, and saves 40% or more of a witness's time. */
+const PAYOFF_MS = 5_000;
+/** This much of each witness's time goes into creating an instance, which recompiling doesn't speed up. */
+const OVERHEAD_MS = 2;
+export const COMPARE_EVERY = 100;
+/** The recompiled calculator may take this much longer than the original's slowest witness. */
+const GRACE_MS = 2_000;
+const WATCHDOG_TICKS = 10;
+const FAILED_TASKS_MAX = 10_000;
+/** The recompiler's thread needs a heap, and several copies of the file. */
+const THREAD = { bytes: 80e6, fileCopies: 8 };
+
+export interface RecompileOptions {
+  /** A recompiled calculator has matched the original for the first time, and is now in use. */
+  readonly onRecompiled?: (circuit: string) => void;
+  /** A recompiled calculator has disagreed with the original, and won't be used again. */
+  readonly onMiscompiled?: (circuit: string) => void;
+  readonly onUnrecognized?: (circuit: string, reason: string) => void;
+  /** Tests override these two. */
+  readonly recompileAfterMs?: number | undefined;
+  readonly recompile?: typeof recompileInBackground;
+}
+
+/** Both amounts are what remains after `RecompiledCalculators.bytes`. */
+export interface MemoryBudget {
+  /** Returns the memory that nothing uses. */
+  freeBytes(): number;
+  /** Also counts caches that are cheap to rebuild as free. It is negative if we have to release memory. */
+  availableBytes(): number;
+}
+
+type Prove<Answer> = (job: ThreadJob, signal: AbortSignal | undefined) => Promise<Answer>;
+
+interface Entry {
+  readonly wasm: string;
+  readonly zkey: string;
+  /** The CPU time that the original has taken since the last attempt to recompile it. */
+  spentMs: number;
+  /** The original's slowest witness. */
+  slowestMs: number;
+  /** The slowest job, including its proof. */
+  slowestJobMs: number;
+  recompiled: Recompiled | undefined;
+  /** Whether `recompiled` has matched the original at least once. */
+  isChecked: boolean;
+  usesUntilComparison: number;
+}
+
+/** Whether the recompiled calculator caused a job's failure, judging by the original's witness in the rerun. */
+function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): boolean {
+  if (reported(rerun, "state") !== STATE.calculated) return false;
+  const state = reported(failed, "state");
+  // A timeout proves nothing if the original was just as slow for this input.
+  if (state === STATE.calculating) return reported(rerun, "originalMs") < limitMs;
+  return state === STATE.calculated && reported(failed, "checksum") !== reported(rerun, "checksum");
+}
+
+/** Counts ticks instead of reading a clock, so that a suspended machine doesn't look like a hang. */
+function startWatchdog(plan: WitnessPlan, limitMs: number): { signal: AbortSignal; stop(): void } {
+  const hang = new AbortController();
+  let ticks = 0;
+  const timer = setInterval(() => {
+    if (reported(plan, "state") === STATE.calculating && ++ticks > WATCHDOG_TICKS) hang.abort();
+  }, limitMs / WATCHDOG_TICKS);
+  return { signal: hang.signal, stop: () => clearInterval(timer) };
+}
+
+export class RecompiledCalculators {
+  readonly #memory: MemoryBudget;
+  readonly #options: RecompileOptions;
+  /** By the path of the wasm, least recently used first. A registered file's path contains its hash. */
+  readonly #entries = new Map<string, Entry>();
+  /** The paths of the calculators that are unrecognized or have disagreed. */
+  readonly #excluded = new Set<string>();
+  /** Later attempts at these tasks use the original, because a rerun may not fit in their time limit. */
+  readonly #failedTasks = new Set<string>();
+  readonly #running = new Set<WitnessPlan>();
+  #build: { readonly abort: AbortController; bytes: number } | undefined;
+  #buildExit: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(memory: MemoryBudget, options: RecompileOptions) {
+    this.#memory = memory;
+    this.#options = options;
+  }
+
+  /** The memory that recompiling uses beyond the proofs' own reservations. */
+  get bytes(): number {
+    const modules = new Set(
+      [...this.#entries.values(), ...this.#running].map(({ recompiled }) => recompiled),
+    );
+    let bytes = this.#build?.abort.signal.aborted === false ? this.#build.bytes : 0;
+    for (const recompiled of modules) bytes += recompiled?.moduleBytes ?? 0;
+    return bytes;
+  }
+
+  /** Runs a job through `prove`, which must verify its proof. Any failure is that of the original calculator. */
+  async run<Answer extends ThreadAnswer>(
+    job: ThreadJob,
+    signal: AbortSignal | undefined,
+    prove: Prove<Answer>,
+  ): Promise<Answer> {
+    const entry = this.#entryFor(job);
+    if (entry === undefined) return prove(job, signal);
+    const proveWith = (plan: WitnessPlan, abort = signal) => {
+      const startMs = performance.now();
+      return prove({ ...job, plan }, abort).finally(() => {
+        entry.slowestJobMs = Math.max(entry.slowestJobMs, performance.now() - startMs);
+        this.#record(entry, plan, job.circuit);
+      });
+    };
+    const plan = this.#planFor(entry, job);
+    if (plan.recompiled === undefined) return proveWith(plan);
+
+    const limitMs = entry.slowestMs + GRACE_MS;
+    const watchdog = startWatchdog(plan, limitMs);
+    this.#running.add(plan);
+    const first = await proveWith(plan, AbortSignal.any([signal ?? [], watchdog.signal].flat())).catch(
+      () => undefined,
+    );
+    this.#running.delete(plan);
+    watchdog.stop();
+    // Another job may have found a disagreement in the meantime.
+    const isTrusted = plan.compare || !this.#excluded.has(entry.wasm);
+    if (first?.type === "proved" && isTrusted) return first;
+
+    const [oldest = ""] = this.#failedTasks.add(job.task_id);
+    if (this.#failedTasks.size > FAILED_TASKS_MAX) this.#failedTasks.delete(oldest);
+    signal?.throwIfAborted();
+    const rerun = newPlan();
+    return proveWith(rerun).finally(() => {
+      if (isToBlame(plan, rerun, limitMs)) this.#exclude(entry, job.circuit);
+    });
+  }
+
+  /** Releases memory that proofs have reserved since the last call. */
+  shrink(): void {
+    if (this.#memory.availableBytes() < 0) this.#build?.abort.abort();
+    for (const entry of this.#entries.values())
+      if (entry.recompiled !== undefined && this.#memory.availableBytes() < 0) this.#evict(entry);
+  }
+
+  /** Frees the calculator that belongs to a proving key. */
+  forget(zkey: string): void {
+    for (const entry of this.#entries.values()) if (entry.zkey === zkey) this.#evict(entry);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#build?.abort.abort();
+    await this.#buildExit;
+  }
+
+  #entryFor({ circuit, files, task_files, original_wasm }: ThreadJob): Entry | undefined {
+    const { wasm, zkey } = files ?? builtInFiles(circuit);
+    if (wasm === undefined || task_files?.witness !== undefined || original_wasm) return undefined;
+    // Under a limit on virtual memory, all addresses are already allotted to the proofs (address-space.ts).
+    if (ADDRESS_LIMIT !== undefined || this.#excluded.has(wasm)) return undefined;
+    const entry = this.#entries.get(wasm) ?? {
+      wasm,
+      zkey,
+      spentMs: 0,
+      slowestMs: 0,
+      slowestJobMs: 0,
+      recompiled: undefined,
+      isChecked: false,
+      usesUntilComparison: 0,
+    };
+    this.#entries.delete(wasm);
+    this.#entries.set(wasm, entry);
+    return entry;
+  }
+
+  #planFor(entry: Entry, { task_id, max_runtime_ms = Infinity }: ThreadJob): WitnessPlan {
+    // A rerun shares the attempt's time limit, which must therefore cover a hang and two proofs.
+    if (max_runtime_ms < 2 * (entry.slowestMs + GRACE_MS + entry.slowestJobMs)) return newPlan();
+    if (entry.recompiled === undefined || this.#failedTasks.has(task_id)) return newPlan();
+    const plan = newPlan(entry.recompiled, !entry.isChecked || entry.usesUntilComparison === 0);
+    entry.usesUntilComparison = (plan.compare ? COMPARE_EVERY : entry.usesUntilComparison) - 1;
+    return plan;
+  }
+
+  /** Processes what a thread has reported, however its job ended. */
+  #record(entry: Entry, plan: WitnessPlan, circuit: string): void {
+    const [state, originalMs] = [reported(plan, "state"), reported(plan, "originalMs")];
+    entry.slowestMs = Math.max(entry.slowestMs, originalMs);
+    entry.spentMs += Math.max(0, reported(plan, "originalCpuMs") - OVERHEAD_MS);
+    if (state === STATE.disagreed) this.#exclude(entry, circuit);
+    if (this.#isClosed || this.#entries.get(entry.wasm) !== entry) return;
+    if (state === STATE.agreed && !entry.isChecked) {
+      entry.isChecked = true;
+      this.#options.onRecompiled?.(circuit);
+    }
+    // An invalid input or a cancellation doesn't use up a comparison.
+    if (plan.compare && state !== STATE.agreed) entry.usesUntilComparison = 0;
+    const paysOff = entry.spentMs >= (this.#options.recompileAfterMs ?? PAYOFF_MS);
+    if (paysOff && entry.recompiled === undefined && this.#build === undefined)
+      this.#buildExit = this.#startBuild(entry, circuit);
+  }
+
+  async #startBuild(entry: Entry, circuit: string): Promise<void> {
+    const { recompile = recompileInBackground } = this.#options;
+    const build = { abort: new AbortController(), bytes: 0 };
+    this.#build = build;
+    try {
+      const bytes = THREAD.bytes + THREAD.fileCopies * (await stat(entry.wasm)).size;
+      if (bytes > this.#memory.freeBytes()) return;
+      build.bytes = bytes;
+      // If this attempt fails, further witnesses have to justify the next one.
+      entry.spentMs = 0;
+      const response = await recompile(entry.wasm, build.abort.signal);
+      if (response === undefined || "module" in response) entry.recompiled = response;
+      else {
+        this.#excluded.add(entry.wasm);
+        this.#evict(entry);
+        this.#options.onUnrecognized?.(circuit, response.rejection);
+      }
+    } catch {
+      // The file has left the cache, or the system can't start another thread. Jobs continue with the original.
+    } finally {
+      this.#build = undefined;
+    }
+  }
+
+  #exclude({ wasm }: Entry, circuit: string): void {
+    if (this.#excluded.has(wasm)) return;
+    this.#excluded.add(wasm);
+    this.#evict({ wasm });
+    this.#options.onMiscompiled?.(circuit);
+  }
+
+  #evict({ wasm }: Pick<Entry, "wasm">): void {
+    if (this.#entries.get(wasm)?.recompiled !== undefined) collectEverywhere();
+    this.#entries.delete(wasm);
+  }
+}

@@ -1,0 +1,41 @@
+/** The results of a task's parents, which its prover gets as files. */
+
+import { writeFile } from "node:fs/promises";
+import type { StoredFile } from "../../../src/api/files.ts";
+import { ClientError } from "../../../src/client/errors.ts";
+import type { Parents } from "../../../src/state-machine/graph-records.ts";
+import type { Store } from "../../artifacts/stored.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+
+/** The job with its parents among its files. */
+export function withParentFiles(job: ProofJob & { readonly after?: Parents | undefined }): ProofJob {
+  if (job.after === undefined) return job;
+  const results = Object.entries(job.after).map(([name, parent]) => [name, { parent }]);
+  return { ...job, files: { ...job.files, ...Object.fromEntries(results) } };
+}
+
+/** Writes a verified proof to `path`. An external result is returned, to be downloaded like any other file. Throws `ProverError`. */
+export async function fetchParentResult(
+  store: Store | undefined,
+  task_id: string,
+  path: string,
+  signal: AbortSignal,
+): Promise<StoredFile | undefined> {
+  if (store?.result === undefined)
+    throw new ProverError("files-missing", "this pool cannot read the results of parents", {
+      fault: "machine",
+    });
+  const result = await store.result(task_id, { signal }).catch((cause: unknown) => {
+    if (!(cause instanceof ClientError)) throw cause;
+    // An open child keeps its parents, so no error here is the task's own.
+    const message = `the result of the parent ${task_id} cannot be read: ${cause.message}`;
+    throw new ProverError("files-missing", message, { cause, fault: "transient" });
+  });
+  if (result.file !== undefined) return result.file;
+  await writeFile(path, JSON.stringify(result), { mode: 0o600 }).catch((cause: Error) => {
+    const message = `the result of the parent ${task_id} cannot be saved: ${cause.message}`;
+    throw new ProverError("files-missing", message, { cause, fault: "machine" });
+  });
+  return undefined;
+}

@@ -1,0 +1,136 @@
+/** Registered circuits, as provers need them. */
+
+import { basename } from "node:path";
+import * as z from "zod";
+import { identifier } from "../../../src/api/fields.ts";
+import { parseExactJson } from "../../../src/api/json-file.ts";
+import { elementNames } from "../../../src/proofs/signal-input.ts";
+import { factsOf } from "../../../src/proofs/systems/catalog.ts";
+import { fileExtension } from "../../../src/proofs/systems/fields.ts";
+import type { Abi } from "../../../src/proofs/systems/noir/abi.ts";
+import type { Artifact, ArtifactCache } from "../../artifacts/cache.ts";
+import { symbolicLink } from "../../artifacts/links.ts";
+import { ArtifactProblem } from "../../artifacts/problem.ts";
+import type { CircuitFiles } from "../files/built-in-files.ts";
+import { asMissingFiles } from "./missing-files.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import type { ThreadJob } from "../thread-job.ts";
+import type { Turn } from "../../contract/turn.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+
+const artifact = z.object({
+  url: z.url(),
+  sha256: z.string().regex(/^[0-9a-f]{64}$/),
+  bytes: z.number().int().positive(),
+});
+
+/** An item of `GET /api/v1/circuits`. */
+export const registeredCircuit = z.object({
+  source: z.literal("registered"),
+  name: identifier,
+  vk_hash: z.string(),
+  system: z.string(),
+  /** Only a program of SP1 has it. */
+  program_vkey: z.string().optional(),
+  signals: z
+    .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
+    .default([]),
+  inputs: z.array(z.object({ name: z.string(), count: z.number() })).optional(),
+  /** Only a Noir program has these three: its ABI, bb's verifier target, and the size of its circuit. */
+  abi: z.custom<Abi>().optional(),
+  target: z.string().optional(),
+  rows: z.number().optional(),
+  /** The circuit has no `wasm`, so each task brings its witness. */
+  witness_only: z.boolean().optional(),
+  /** Files that provers need, by name. */
+  artifacts: z
+    .record(
+      z.string().regex(/^[a-z][a-z0-9_-]{0,31}$/),
+      artifact.extend({
+        file_id: z.string().optional(),
+        bytes: z.int().min(0),
+        extension: fileExtension.optional(),
+      }),
+    )
+    .default({}),
+});
+export type RegisteredCircuit = z.output<typeof registeredCircuit>;
+
+/** The submitted input with its exact numbers, and `context` if the circuit has a signal for it. */
+export function inputOf(circuit: RegisteredCircuit, job: ProofJob): Record<string, unknown> {
+  const { input_json, context } = job;
+  const input: unknown = input_json === undefined ? job.input : parseExactJson(input_json);
+  if (typeof input !== "object" || input === null) {
+    throw new ProverError("invalid-input", "the task's input is not an object");
+  }
+  const signal = circuit.signals.find(({ from }) => from === "context");
+  return { ...input, ...(signal === undefined ? {} : { [signal.name]: context }) };
+}
+
+export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: CircuitFiles): ThreadJob {
+  const inputs = new Set(elementNames(circuit.signals.filter(({ from }) => from !== undefined)));
+  const expected = elementNames(circuit.signals).map((name, i) => ({
+    name,
+    is_input: inputs.has(name),
+    value: job.public_inputs?.[i] ?? null,
+  }));
+  return {
+    circuit: circuit.name,
+    task_id: job.task_id,
+    input: inputOf(circuit, job),
+    ...(files && { files }),
+    wasm_sha256: circuit.artifacts.wasm?.sha256,
+    inputs: circuit.inputs,
+    expected,
+  };
+}
+
+/** The file with a large input, if the task names one. Only programs of zkVMs can have it. */
+export function inputFileOf({ system }: RegisteredCircuit, { input }: ProofJob): Artifact | undefined {
+  return factsOf(system)?.input === "json-or-file" ? artifact.safeParse(input).data : undefined;
+}
+
+/** Downloads this file to `path`. Throws `ProverError`. */
+export async function fetchInput(
+  cache: ArtifactCache,
+  file: Artifact,
+  path: string,
+  signal: AbortSignal,
+  turn?: Turn,
+): Promise<void> {
+  try {
+    await cache.place(file, path, signal, turn?.stalled);
+  } catch (cause) {
+    if (!(cause instanceof ArtifactProblem)) throw cause;
+    const { fault } = cause;
+    if (!cause.gone) throw new ProverError("files-missing", cause.message, { cause, fault });
+    throw new ProverError("input-gone", `${cause.message} Then submit the task again.`, { cause, fault });
+  }
+}
+
+/**
+ * The path is the same for every attempt, because programs that keep a key loaded know it by its path. A hard link would keep the
+ * file on the disk after the cache has released or replaced it.
+ */
+async function withExtension(path: string, extension: string | undefined): Promise<string> {
+  if (extension === undefined) return path;
+  await symbolicLink(basename(path), path + extension).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "EEXIST") throw error;
+  });
+  return path + extension;
+}
+
+/** Paths of all files of a circuit, by name. Throws `ProverError`. */
+export async function filesOf(
+  { artifacts }: RegisteredCircuit,
+  cache: ArtifactCache,
+): Promise<Readonly<Record<string, string>>> {
+  try {
+    const paths: Record<string, string> = {};
+    for (const [name, artifact] of Object.entries(artifacts))
+      paths[name] = await withExtension(await cache.take(artifact), artifact.extension);
+    return paths;
+  } catch (cause) {
+    return asMissingFiles(cause);
+  }
+}

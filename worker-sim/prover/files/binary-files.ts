@@ -1,0 +1,365 @@
+// The files `.zkey` and `.wtns`. Both have four letters, a version, a number of sections, and then each section's id, length and
+// content. All numbers are little-endian. Only headers are read, because a file can have gigabytes. Needs no snarkjs.
+
+import { open } from "node:fs/promises";
+import { invert, pow } from "@noble/curves/abstract/modular.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { byteCount } from "../../../src/proofs/byte-count.ts";
+import { FIELD_ORDER } from "../../../src/proofs/field.ts";
+
+/** An element of the scalar field has this size on both curves. */
+export const ELEMENT_BYTES = 32;
+const HEAD_BYTES = 12;
+const SECTIONS_MAX = 64;
+/** Groth16 needs this many sections in a key, and the other protocols need more. */
+const KEY_SECTIONS_MIN = 9;
+const GZIP_MAGIC = 0x1f8b;
+/** The limit is enough for the points of 40,000 public signals. */
+const READ_BYTES_MAX = 4_000_000;
+/** A zkey names its protocol by these numbers. */
+export const PROTOCOLS: ReadonlyMap<number, Protocol> = new Map([
+  [1, "groth16"],
+  [2, "plonk"],
+  [10, "fflonk"],
+]);
+const CURVES = new Map<bigint, CurveName>([
+  [FIELD_ORDER, "bn128"],
+  [0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001n, "bls12381"],
+]);
+/** This is the smallest quadratic non-residue in both fields. The roots of unity in keys are its powers. */
+const NON_RESIDUE = 5n;
+
+export const GROTH16_SECTION = { IC: 3, terms: 4, A: 5, B1: 6, B: 7, C: 8, H: 9 } as const;
+/** A term has three indexes and a coefficient. */
+const TERM_BYTES = 12 + ELEMENT_BYTES;
+
+export const PLONK_SECTION = {
+  additions: 3,
+  A: 4,
+  B: 5,
+  C: 6,
+  Qm: 7,
+  Ql: 8,
+  Qr: 9,
+  Qo: 10,
+  Qc: 11,
+  sigma: 12,
+  lagrange: 13,
+  powers: 14,
+} as const;
+/** For each gate, a polynomial in a PLONK key has one coefficient and four values. */
+export const PLONK_POLYNOMIAL_ELEMENTS = 5;
+/** The quotient of a smaller domain would not fit into four times its size. */
+const PLONK_DOMAIN_MIN = 8;
+
+export type Protocol = "groth16" | "plonk" | "fflonk";
+export type CurveName = "bn128" | "bls12381";
+
+/** The message continues the name of the file. */
+export class BadFile extends Error {}
+
+export interface WitnessShape {
+  /** The order of the scalar field. */
+  readonly order: bigint;
+  /** The number of elements: the constant 1, the public signals, and then all others. */
+  readonly witness_size: number;
+}
+
+export interface ProvingKey extends WitnessShape {
+  /** The size of the file. */
+  readonly bytes: number;
+  /** The number of constraints or gates, rounded up to a power of 2. */
+  readonly domain: number;
+  /** The key has the form that snarkjs exports, without `vk_alphabeta_12`, which follows from the other points. */
+  readonly verifying_key: {
+    readonly protocol: Protocol;
+    readonly curve: CurveName;
+    readonly nPublic: number;
+    readonly [field: string]: unknown;
+  };
+}
+
+export function isOnBn254({ verifying_key }: ProvingKey): boolean {
+  return verifying_key.protocol === "groth16" && verifying_key.curve === "bn128";
+}
+
+/** Reads the beginning of a section from left to right. */
+class Section {
+  #rest: Buffer;
+  readonly length: number;
+
+  constructor(beginning: Buffer, length: number) {
+    this.#rest = beginning;
+    this.length = length;
+  }
+
+  integer(bytes: number): bigint {
+    if (bytes > this.#rest.length) throw new BadFile("is damaged: a section is too short");
+    const value = bytesToNumberLE(this.#rest.subarray(0, bytes));
+    this.#rest = this.#rest.subarray(bytes);
+    return value;
+  }
+
+  count(): number {
+    return Number(this.integer(4));
+  }
+}
+
+/** A section that the file lacks has the length 0. */
+export interface Sections {
+  readonly file_bytes: number;
+  length(id: number): number;
+  beginning(id: number, bytes?: number): Promise<Section>;
+  /** Fills `target` with the section's bytes from `offset` on. */
+  fill(id: number, offset: number, target: Uint8Array): Promise<void>;
+}
+
+/** @throws {BadFile} */
+export async function withSections<Result>(
+  path: string,
+  kind: "zkey" | "wtns",
+  use: (sections: Sections) => Promise<Result>,
+): Promise<Result> {
+  const file = await open(path);
+  try {
+    const { size } = await file.stat();
+    const read = async (at: number, bytes: number) =>
+      (await file.read(Buffer.alloc(bytes), 0, bytes, at)).buffer;
+    const head = await read(0, HEAD_BYTES);
+    if (head.toString("latin1") === "version http") {
+      throw new BadFile("is only a Git LFS pointer. Download the file with `git lfs pull`");
+    }
+    if (head.readUInt16BE() === GZIP_MAGIC) {
+      throw new BadFile(
+        "is compressed with gzip. Unpack it with `gunzip`, or with `tar xzf` if it is an archive",
+      );
+    }
+    if (head.toString("latin1", 0, 4) !== kind || head.readUInt32LE(8) > SECTIONS_MAX) {
+      throw new BadFile(`is not a ${kind === "zkey" ? "proving key" : "witness"} in snarkjs format`);
+    }
+    const places = new Map<number, { readonly at: number; readonly length: number }>();
+    for (let left = head.readUInt32LE(8), at = HEAD_BYTES; left > 0; left--) {
+      const entry = await read(at, HEAD_BYTES);
+      const length = Number(entry.readBigUInt64LE(4));
+      places.set(entry.readUInt32LE(0), { at: at + HEAD_BYTES, length });
+      at += HEAD_BYTES + length;
+      if (at > size) throw new BadFile(`is truncated: it has ${size} bytes, but needs at least ${at}`);
+    }
+    if (kind === "zkey" && places.size < KEY_SECTIONS_MIN) {
+      throw new BadFile(
+        "has only some sections of a proving key. It is probably one part of a chunked key, such as NAME.zkeyb. Use the complete key that standard snarkjs writes",
+      );
+    }
+    const placeOf = (id: number) => places.get(id) ?? { at: 0, length: 0 };
+    return await use({
+      file_bytes: size,
+      length: (id) => placeOf(id).length,
+      async beginning(id, bytes = READ_BYTES_MAX) {
+        const { at, length } = placeOf(id);
+        return new Section(await read(at, Math.min(length, bytes)), length);
+      },
+      async fill(id, offset, target) {
+        for (let done = 0; done < target.length; ) {
+          const bytes = Math.min(target.length - done, READ_BYTES_MAX);
+          const { bytesRead } = await file.read(target, done, bytes, placeOf(id).at + offset + done);
+          if (bytesRead === 0) throw new BadFile("was truncated while it was being read");
+          done += bytesRead;
+        }
+      },
+    });
+  } finally {
+    await file.close();
+  }
+}
+
+/** A zkey has the size and order of each field, and its elements in Montgomery form. */
+function fieldIn(header: Section) {
+  const bytes = header.count();
+  const order = header.integer(Math.min(bytes, 2 * ELEMENT_BYTES));
+  if (order % 2n === 0n || order < FIELD_ORDER || bytes > 2 * ELEMENT_BYTES) {
+    throw new BadFile("is damaged: its header doesn't specify a field");
+  }
+  const factor = invert(1n << BigInt(8 * bytes), order);
+  return { order, bytes, next: (from: Section = header) => String((from.integer(bytes) * factor) % order) };
+}
+
+/** Provers allocate memory by the numbers in the header, so these must be those of the file. */
+function checkLengths<Name extends string>(
+  sections: Sections,
+  ids: Readonly<Record<Name, number>>,
+  expected: Readonly<Record<Name, number>>,
+): void {
+  for (const [name, bytes] of Object.entries<number>(expected)) {
+    const length = sections.length(ids[name as Name]);
+    if (length !== bytes)
+      throw new BadFile(`is damaged: its section ${name} has ${byteCount(length)}, but needs ${bytes}`);
+  }
+}
+
+const isPowerOfTwo = (count: number): boolean => count > 0 && (count & (count - 1)) === 0;
+
+async function checkGroth16Sizes(
+  sections: Sections,
+  [signals, publics, domain]: readonly [number, number, number],
+  point_bytes: number,
+): Promise<void> {
+  if (publics >= signals || !isPowerOfTwo(domain))
+    throw new BadFile("is damaged: its header has impossible sizes");
+  checkLengths(sections, GROTH16_SECTION, {
+    IC: (publics + 1) * point_bytes,
+    terms: 4 + (await sections.beginning(GROTH16_SECTION.terms, 4)).count() * TERM_BYTES,
+    A: signals * point_bytes,
+    B1: signals * point_bytes,
+    B: signals * 2 * point_bytes,
+    C: (signals - publics - 1) * point_bytes,
+    H: domain * point_bytes,
+  });
+}
+
+/** `signals` includes those that the additions define. Each public signal and each addition has a gate of its own. */
+function checkPlonkSizes(
+  sections: Sections,
+  [signals, publics, domain, additions, gates]: readonly [number, number, number, number, number],
+  point_bytes: number,
+): void {
+  const has_room = publics + additions < signals && publics + additions <= gates && gates <= domain;
+  if (!has_room || !isPowerOfTwo(domain) || domain < PLONK_DOMAIN_MIN)
+    throw new BadFile("is damaged: its header has impossible sizes");
+  const polynomial = PLONK_POLYNOMIAL_ELEMENTS * domain * ELEMENT_BYTES;
+  checkLengths(sections, PLONK_SECTION, {
+    additions: additions * (8 + 2 * ELEMENT_BYTES),
+    A: 4 * gates,
+    B: 4 * gates,
+    C: 4 * gates,
+    Qm: polynomial,
+    Ql: polynomial,
+    Qr: polynomial,
+    Qo: polynomial,
+    Qc: polynomial,
+    sigma: 3 * polynomial,
+    lagrange: Math.max(1, publics) * polynomial,
+    powers: (domain + 6) * point_bytes,
+  });
+}
+
+/** @throws {BadFile} */
+export function readProvingKey(path: string): Promise<ProvingKey> {
+  return withSections(path, "zkey", async (sections) => {
+    const { beginning: section, file_bytes: bytes } = sections;
+    const protocol = PROTOCOLS.get((await section(1)).count());
+    if (protocol === undefined) throw new BadFile("is not a Groth16, PLONK or FFLONK key");
+    const header = await section(2);
+    const { next: coordinate, bytes: coordinate_bytes } = fieldIn(header);
+    const { next: scalar, order } = fieldIn(header);
+    const curve = CURVES.get(order);
+    if (curve === undefined)
+      throw new BadFile("uses an unsupported curve. Troika supports BN254 and BLS12-381");
+    const g1 = (from: Section = header) => {
+      const [x, y] = [coordinate(from), coordinate(from)];
+      return x === "0" && y === "0" ? ["0", "1", "0"] : [x, y, "1"];
+    };
+    const g2 = () => [
+      [coordinate(), coordinate()],
+      [coordinate(), coordinate()],
+      ["1", "0"],
+    ];
+    const each = (names: string, read: () => unknown) =>
+      Object.fromEntries(names.split(" ").map((name) => [name, read()]));
+    const [variables, nPublic, domain] = [header.count(), header.count(), header.count()];
+    const head = { protocol, curve, nPublic };
+    if (protocol === "groth16") {
+      await checkGroth16Sizes(sections, [variables, nPublic, domain], 2 * coordinate_bytes);
+      // Only the prover needs beta and delta in G1.
+      const [vk_alpha_1, , vk_beta_2, vk_gamma_2, , vk_delta_2] = [g1(), g1(), g2(), g2(), g1(), g2()];
+      const points = await section(GROTH16_SECTION.IC);
+      const IC: string[][] = [];
+      while (IC.length <= nPublic) IC.push(g1(points));
+      const verifying_key = { ...head, vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2, IC };
+      return { order, bytes, domain, witness_size: variables, verifying_key };
+    }
+    const [additions, gates] = [header.count(), header.count()];
+    if (protocol === "plonk")
+      checkPlonkSizes(sections, [variables, nPublic, domain, additions, gates], 2 * coordinate_bytes);
+    const power = 31 - Math.clz32(domain);
+    const verifying_key = {
+      ...head,
+      power,
+      ...each("k1 k2", scalar),
+      ...(protocol === "plonk"
+        ? { ...each("Qm Ql Qr Qo Qc S1 S2 S3", g1), X_2: g2() }
+        : { ...each("w3 w4 w8 wr", scalar), X_2: g2(), C0: g1() }),
+      w: String(pow(NON_RESIDUE, (order - 1n) >> BigInt(power), order)),
+    };
+    return { order, bytes, domain, witness_size: variables - additions, verifying_key };
+  });
+}
+
+export interface Witness extends WitnessShape {
+  /** The witness is given by its path or by its content. */
+  readonly file: string | Uint8Array;
+  /** The list has as many public signals as the caller asked for. */
+  readonly public_inputs: readonly string[];
+}
+
+/** @throws {BadFile} */
+export function readWitness(path: string, public_count: number): Promise<Witness> {
+  return withSections(path, "wtns", async ({ beginning: section }) =>
+    witnessOf(path, await section(1), await section(2), public_count),
+  );
+}
+
+/** Where the elements begin in a witness that circom or `emptyWitness` has written. */
+export const WITNESS_HEAD_BYTES = 3 * HEAD_BYTES + ELEMENT_BYTES + 8;
+
+/** Like {@link readWitness}, for such a witness in memory. */
+export function witnessIn(content: Uint8Array, public_count: number): Witness {
+  const from = (at: number) =>
+    new Section(
+      Buffer.from(content.buffer, content.byteOffset + at, content.length - at),
+      content.length - at,
+    );
+  return witnessOf(content, from(2 * HEAD_BYTES), from(WITNESS_HEAD_BYTES), public_count);
+}
+
+function witnessOf(file: Witness["file"], header: Section, elements: Section, public_count: number): Witness {
+  if (header.count() !== ELEMENT_BYTES) throw new BadFile("uses an unsupported field");
+  const [order, witness_size] = [header.integer(ELEMENT_BYTES), header.count()];
+  if (elements.length !== witness_size * ELEMENT_BYTES || elements.integer(ELEMENT_BYTES) !== 1n) {
+    throw new BadFile("is damaged: its elements do not match its header");
+  }
+  const length = Math.min(public_count, witness_size - 1);
+  const public_inputs = Array.from({ length }, () => String(elements.integer(ELEMENT_BYTES)));
+  return { file, order, witness_size, public_inputs };
+}
+
+/** A `.wtns` file whose elements are all zero. */
+export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array {
+  const bytes = witness_size * ELEMENT_BYTES;
+  const u32 = (value: number) => numberToBytesLE(value, 4);
+  const section = (id: number, length: number) => [u32(id), numberToBytesLE(length, 8)];
+  const [version, sections] = [u32(2), u32(2)];
+  const header = Buffer.concat([
+    u32(ELEMENT_BYTES),
+    numberToBytesLE(order, ELEMENT_BYTES),
+    u32(witness_size),
+  ]);
+  const content = new Uint8Array(WITNESS_HEAD_BYTES + bytes);
+  content.set(
+    Buffer.concat([
+      Buffer.from("wtns"),
+      version,
+      sections,
+      ...section(1, header.length),
+      header,
+      ...section(2, bytes),
+    ]),
+  );
+  return content;
+}
+
+/** Returns the reason if such a witness cannot be proved with this key. */
+export function misfit(witness: WitnessShape, key: ProvingKey): string | undefined {
+  if (witness.order !== key.order) return `it is not for the curve ${key.verifying_key.curve}`;
+  if (witness.witness_size === key.witness_size) return undefined;
+  return `it has ${witness.witness_size} signals, but the key has ${key.witness_size}`;
+}

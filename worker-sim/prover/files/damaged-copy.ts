@@ -1,0 +1,12 @@
+import { utimes } from "node:fs/promises";
+import { ProverError } from "../../failures/prover-error.ts";
+
+/** Makes the cache replace a circuit's file that no longer has its hash, and returns the attempt's error. */
+export async function damagedCopy(path: string, description: string): Promise<ProverError> {
+  // A new modification time makes the cache check the file, and download it again.
+  await utimes(path, new Date(), new Date());
+  return new ProverError(
+    "key-mismatch",
+    `this machine's copy of ${description} is damaged. The pool will download it again.`,
+  );
+}

@@ -1,0 +1,84 @@
+/** A task's file `input`, which adds private signals to the inline ones. */
+import { constants } from "node:buffer";
+import { readFile, stat } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
+import { parseExactJson, parseJson } from "../../../src/api/json-file.ts";
+import {
+  InvalidField,
+  readSignals,
+  refuseOverlap,
+  type SignalValues,
+  withQuotedIntegers,
+} from "../../../src/proofs/signal-input.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+
+const FIELD = "files.input";
+
+/** @throws {InvalidField} */
+export async function readInputFile(path: string, parse = parseJson, what = "is not JSON"): Promise<unknown> {
+  if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
+    throw new InvalidField(
+      FIELD,
+      `is larger than ${constants.MAX_STRING_LENGTH} bytes, so send the witness instead`,
+    );
+  }
+  try {
+    return parse(await readFile(path));
+  } catch (error) {
+    throw error instanceof SyntaxError ? new InvalidField(FIELD, `${what}: ${error.message}`) : error;
+  }
+}
+
+/** The file may be a whole `input.json`, whose public signals the task repeats. @throws {InvalidField} */
+export function joinedSignals(inline: SignalValues, file: unknown): SignalValues {
+  const signals = new Map(readSignals(file, FIELD));
+  for (const [name, values] of inline) {
+    const repeated = signals.get(name);
+    if (repeated !== undefined && repeated.map(BigInt).join() !== values.map(BigInt).join()) {
+      throw new InvalidField(`${FIELD}.${name}`, `differs from input.${name}`);
+    }
+    signals.set(name, values);
+  }
+  refuseOverlap(signals, FIELD);
+  return signals;
+}
+
+function isRounded(value: unknown): boolean {
+  if (typeof value === "number") return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return typeof value === "object" && value !== null && Object.values(value).some(isRounded);
+}
+
+/**
+ * Joins the inline input and the file into one object, for a command that calculates the witness itself and may have its own format
+ * for values.
+ * @param exact whether the command reads numbers of any size, as gnark does
+ * @throws {ProverError}
+ */
+export async function withInputFile(
+  inline: Readonly<Record<string, unknown>>,
+  path: string | undefined,
+  exact = false,
+): Promise<object> {
+  if (path === undefined) return inline;
+  try {
+    const file = await readInputFile(path, exact ? parseExactJson : parseJson);
+    if (typeof file !== "object" || file === null || Array.isArray(file))
+      throw new InvalidField(FIELD, "is not an object");
+    const all: Record<string, unknown> = { ...file, ...inline };
+    for (const [name, value] of Object.entries(file)) {
+      if (!exact && isRounded(value))
+        throw new InvalidField(
+          `${FIELD}.${name}`,
+          "contains a number of 2^53 or more, so pass it as a decimal string",
+        );
+      if (isDeepStrictEqual(value, all[name])) continue;
+      // The two may differ only in how they write the same numbers.
+      const given = readSignals({ [name]: withQuotedIntegers(all[name]) }, "input");
+      if (joinedSignals(given, { [name]: withQuotedIntegers(value) }).size > given.size)
+        throw new InvalidField(`${FIELD}.${name}`, `has fields that are missing from input.${name}`);
+    }
+    return all;
+  } catch (error) {
+    throw error instanceof InvalidField ? new ProverError("invalid-input", error.message) : error;
+  }
+}

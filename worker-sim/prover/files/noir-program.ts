@@ -1,0 +1,42 @@
+/** A Noir program as `nargo compile` writes it into the folder `target`. */
+import { readFile } from "node:fs/promises";
+import * as z from "zod";
+import { parseJson } from "../../../src/api/json-file.ts";
+import { abi } from "../../../src/proofs/systems/noir/abi.ts";
+import { BadFile } from "./binary-files.ts";
+
+const program = z.looseObject({
+  noir_version: z.string().default("unknown"),
+  bytecode: z.string(),
+  abi: z.looseObject({
+    error_types: z.record(z.string(), z.looseObject({ string: z.string().optional() })).default({}),
+  }),
+});
+
+export interface Program {
+  /** The compiler's version, without its commit hash. */
+  readonly noir_version: string;
+  readonly abi: z.output<typeof abi>;
+  /** The whole file. */
+  readonly compiled: z.output<typeof program>;
+}
+
+/** @throws {BadFile} */
+export async function readProgram(path: string): Promise<Program> {
+  const bytes = await readFile(path);
+  let content: unknown;
+  try {
+    content = parseJson(bytes);
+  } catch {
+    content = undefined;
+  }
+  const { data: compiled } = program.safeParse(content);
+  if (compiled === undefined)
+    throw new BadFile("is not a compiled Noir program: `nargo compile` writes one as target/NAME.json");
+  const { data, error } = abi.safeParse(compiled.abi);
+  if (data === undefined)
+    throw new BadFile(
+      `has an ABI that is not supported (${error.issues[0]?.path.join(".")} ${error.issues[0]?.message})`,
+    );
+  return { noir_version: compiled.noir_version.replace(/\+.*/s, ""), abi: data, compiled };
+}

@@ -1,0 +1,102 @@
+/** A rejected input ends its task permanently, but the fault may be this machine's. These functions ask what other workers say. */
+import { ignoring } from "../../src/client/errors.ts";
+import { type Client, ClientError } from "../../src/client/index.ts";
+import { pagesOf } from "../../src/client/pages.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
+
+export const UNCONFIRMED = "input-unconfirmed";
+
+type Task = Pick<ProofJob, "circuit" | "task_id" | "attempt">;
+
+export interface Opinions {
+  /** The workers that have rejected the task in earlier attempts. Undefined if separate tenants hide the attempts. */
+  readonly rejected_by: readonly string[] | undefined;
+  /** Whether one of them is still online, on another machine. A pool that restarts has a new id, but the same faults. */
+  readonly is_rejected_elsewhere: boolean;
+  /** Whether another worker can take the task, and has not rejected it yet. */
+  readonly has_second_opinion: boolean;
+}
+
+/** @param skips_failed whether a worker that has produced no valid proof without knowing why is no longer waited for */
+async function readOpinions(
+  client: Client,
+  worker_id: string,
+  { circuit, task_id, attempt = 1 }: Task,
+  signal: AbortSignal,
+  skips_failed = false,
+): Promise<Opinions> {
+  const [task, attempts] = await Promise.all([
+    client.tasks.get(task_id, { signal }).catch(ignoring("task-not-found")),
+    client.tasks.attempts(task_id, { signal }).catch(ignoring("task-not-found")),
+  ]);
+  const rejected_by = attempts?.items
+    .filter(({ error }) => error?.startsWith(UNCONFIRMED))
+    .map((rejected) => rejected.worker_id);
+  if (task === undefined) {
+    // Separate tenants hide the attempts and the workers of other tokens. Each other worker gets two turns, because one may be lost.
+    const provers = (await client.overview({ signal })).circuits?.[circuit]?.provers;
+    if (provers !== undefined)
+      return { rejected_by, is_rejected_elsewhere: false, has_second_opinion: attempt <= 2 * (provers - 1) };
+  }
+  const asked = new Set([worker_id, ...(rejected_by ?? [])]);
+  const failed = (skips_failed ? (attempts?.items ?? []) : [])
+    .filter(({ outcome, error }) => outcome === "proof-invalid" || error?.startsWith("no-proof"))
+    .filter(({ cause, excused }) => cause === undefined || excused)
+    .map((tried) => tried.worker_id);
+  const { sealed_to, requires = {} } = task ?? {};
+  const filter = { circuit, state: "active,suspect", signal };
+  const online = [];
+  for await (const { items } of pagesOf((from) => client.workers.list({ ...filter, ...from })))
+    online.push(...items);
+  const own_host = online.find((worker) => worker.worker_id === worker_id)?.labels.host;
+  const is_rejected_elsewhere = online.some(
+    ({ worker_id: other, labels: { host } }) =>
+      other !== worker_id && asked.has(other) && (host === undefined || host !== own_host),
+  );
+  const has_second_opinion = online.some(({ worker_id: other, draining, labels, capabilities = [] }) => {
+    // The labels of another token's worker are hidden.
+    const has_labels =
+      Object.keys(labels).length === 0 ||
+      Object.entries(requires).every(([name, value]) => labels[name] === value);
+    const has_key = sealed_to === undefined || capabilities.includes(sealed_to);
+    return !asked.has(other) && !failed.includes(other) && !draining && has_labels && has_key;
+  });
+  return { rejected_by, is_rejected_elsewhere, has_second_opinion };
+}
+
+/** If the cluster doesn't respond, the result is the one that keeps the task open. */
+export function opinionsOn(...question: Parameters<typeof readOpinions>): Promise<Opinions> {
+  return readOpinions(...question).catch((cause: unknown) => {
+    if (cause instanceof ClientError)
+      return { rejected_by: [], is_rejected_elsewhere: false, has_second_opinion: true };
+    throw cause;
+  });
+}
+
+/** If the attempts are hidden, other workers get this many of them, however large the fleet is. */
+const HIDDEN_ATTEMPTS_MAX = 4;
+const REMEMBERED_MAX = 10_000;
+/** The fingerprint with which a worker of this process last rejected each task's witness, oldest first. */
+const rejected_here = new Map<string, string>();
+
+/**
+ * Whether a witness that has just been rejected is wrong. That takes two rejections, each with its own download of the witness. The second
+ * must come from another machine if there is one, and must otherwise have the same fingerprint as the first. Further workers aren't asked,
+ * because each rejection costs two proofs.
+ */
+export async function confirmsWrongWitness(
+  client: Client,
+  worker_id: string,
+  task: Task & { readonly fingerprint: string },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { task_id, attempt = 1, fingerprint } = task;
+  // A pool that can't confirm a wrong witness, such as one with rapidsnark, only ever produces an invalid proof or none.
+  const opinions = await opinionsOn(client, worker_id, task, signal, true);
+  const key = `${worker_id} ${task_id}`;
+  const is_repeated = rejected_here.get(key) === fingerprint;
+  const [oldest = ""] = rejected_here.set(key, fingerprint).keys();
+  if (rejected_here.size > REMEMBERED_MAX) rejected_here.delete(oldest);
+  const has_waited = opinions.rejected_by === undefined && attempt > HIDDEN_ATTEMPTS_MAX;
+  return opinions.is_rejected_elsewhere || (is_repeated && (!opinions.has_second_opinion || has_waited));
+}

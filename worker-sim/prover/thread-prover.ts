@@ -1,0 +1,172 @@
+// Proves in worker threads, so that the main thread can send heartbeats, and a crash ends only one proof. Each thread proves one
+// task at a time. Runs only in Node.
+
+import { setMaxListeners } from "node:events";
+import { circuitsOf } from "../../src/proofs/index.ts";
+import { noop } from "../../src/proofs/noop/circuit.ts";
+import type { ArtifactCache } from "../artifacts/cache.ts";
+import { type ConfirmsWrongWitness, diagnosingProver } from "./dispatch/diagnosis.ts";
+import { createNoirProver, noirJobOf, requireNoir } from "./noir/prover.ts";
+import { ProverError } from "../failures/prover-error.ts";
+import { proveNatively, type Rapidsnark } from "./rapidsnark.ts";
+import { filesOf, type RegisteredCircuit, threadJobOf } from "./downloads/registered-circuit.ts";
+import { assertReadableFiles, fetchTaskFiles } from "./downloads/task-files.ts";
+import type { TaskFiles, ThreadJob } from "./thread-job.ts";
+import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/threads.ts";
+import type { Proved, Prover } from "../contract/prover.ts";
+import { type ProofJob, validSecrets, witnessInput } from "../contract/proof-job.ts";
+
+/** A prover whose circuits change while it runs. */
+export interface OpenProver extends Prover {
+  /** Adds a registered circuit, or updates its URLs. */
+  add(circuit: RegisteredCircuit): void;
+  remove(name: string): void;
+}
+
+export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn"> {
+  /** Only writes the job's `witness_file`, or the `signals_file` from which a command calculates the witness. */
+  writeWitness(job: ThreadJob, signal: AbortSignal): Promise<void>;
+}
+
+export interface ProverOptions {
+  /** Number of proofs at the same time. More than one for each core is of no use. */
+  readonly threads: number;
+  /** The cores that one proof may use while they are idle; all if absent. */
+  readonly cores?: number | undefined;
+  /** Replaces `cores` for the built-in prover and snarkjs, whose threads take the memory of this process. */
+  readonly thread_cores?: number | undefined;
+  /** Names of the circuits to prove; all if absent. */
+  readonly circuits?: readonly string[];
+  /** The cache has the files of registered circuits. Without it, none can be added. */
+  readonly cache?: ArtifactCache;
+  readonly rapidsnark?: Rapidsnark | undefined;
+  readonly built_in?: BuiltInOptions;
+  /** Without it, a wrong witness or a mismatched wasm fails as `no-proof`, and the task is retried. */
+  readonly confirmsWrongWitness?: ConfirmsWrongWitness;
+  /** Where to write the `log()` output of registered circuits. It contains private values, so only `--try` sets this. */
+  readonly logFile?: string;
+}
+
+const known = circuitsOf({ bench: true });
+
+/** All built-in circuits. */
+export const servedCircuits: readonly string[] = [...known.keys()];
+
+export function createProver({
+  threads,
+  cores,
+  thread_cores = cores,
+  circuits = servedCircuits,
+  cache,
+  rapidsnark,
+  built_in,
+  confirmsWrongWitness,
+  logFile,
+}: ProverOptions): ThreadProver {
+  const served = circuits.flatMap((name) => known.get(name) ?? []);
+  if (served.length !== circuits.length) throw new Error(`no such circuit among ${circuits.join(", ")}`);
+  const registered = new Map<string, RegisteredCircuit>();
+  const zkeys = new Map<string, string>();
+  const { run: runJob, triesBuiltIn, forget, close } = startThreads(threads, thread_cores, built_in);
+  const run: Threads["run"] = (job, ...rest) =>
+    runJob(logFile && job.wasm_sha256 ? { ...job, log_file: logFile, original_wasm: true } : job, ...rest);
+  const proveOrBlame = confirmsWrongWitness && diagnosingProver({ run, forget }, confirmsWrongWitness);
+  const over = new AbortController();
+  setMaxListeners(0, over.signal);
+  const programs = new Set<Promise<unknown>>();
+  const proveNoir = createNoirProver(run, cores);
+
+  /** Runs a native program so that `close` ends it, and waits until its files are removed. */
+  function withProgram<Result>(
+    start: (signal: AbortSignal) => Promise<Result>,
+    signal: AbortSignal = over.signal,
+  ): Promise<Result> {
+    const proving = start(AbortSignal.any([signal, over.signal]));
+    programs.add(proving);
+    return proving.finally(() => programs.delete(proving));
+  }
+
+  async function threadJob(job: ProofJob, task_files: TaskFiles | undefined): Promise<ThreadJob> {
+    const { circuit: name, task_id, input, max_runtime_ms } = job;
+    const circuit = registered.get(name);
+    if (circuit === undefined || cache === undefined)
+      return { circuit: name, task_id, input, max_runtime_ms };
+    const { wasm, zkey } = await filesOf(circuit, cache);
+    if (((wasm ?? task_files?.witness) === undefined && !circuit.witness_only) || zkey === undefined) {
+      throw new ProverError("files-missing", `circuit ${name} is registered without wasm or zkey`);
+    }
+    zkeys.set(name, zkey);
+    return { ...threadJobOf(circuit, job, { wasm, zkey }), task_files, max_runtime_ms };
+  }
+
+  const prover: ThreadProver = {
+    get circuits() {
+      return [...served, ...registered.values()].map(({ name, vk_hash }) => ({ name, vk_hash }));
+    },
+    add(circuit) {
+      if (circuit.system === "noir") requireNoir(circuit);
+      registered.set(circuit.name, circuit);
+    },
+    remove(name) {
+      registered.delete(name);
+      forget(zkeys.get(name) ?? "");
+      zkeys.delete(name);
+    },
+    triesBuiltIn,
+    takesTurn: ({ circuit, files }) => files !== undefined && circuit !== noop.name,
+    async prove(job, { signal, files, hashes, turn, beforeSnarkjs } = {}) {
+      const { circuit } = job;
+      if (!circuits.includes(circuit) && !registered.has(circuit)) {
+        throw new ProverError("unknown-circuit", `this prover does not serve ${JSON.stringify(circuit)}`);
+      }
+      signal?.throwIfAborted();
+      if (circuit === noop.name) return proveNothing(job);
+      if (job.files !== undefined && files === undefined) {
+        assertReadableFiles(job);
+        if (cache === undefined) throw new ProverError("files-missing", "this prover cannot download files");
+        const ending = AbortSignal.any([signal ?? over.signal, over.signal]);
+        return cache.attempt(async (place) => {
+          const hashes = new Map<string, string>();
+          const fetched = await fetchTaskFiles(cache, job, place, ending, turn, hashes);
+          await turn?.begin();
+          return prover.prove(job, { signal: ending, files: fetched, beforeSnarkjs, hashes });
+        });
+      }
+      const own = registered.get(circuit);
+      if (own?.system === "noir" && cache !== undefined) {
+        const order = noirJobOf(own, job, await filesOf(own, cache), files);
+        return withProgram((ending) => cache.attempt((place) => proveNoir(order, place, ending)), signal);
+      }
+      const order = await threadJob(job, files);
+      const proved =
+        rapidsnark && (await withProgram((ending) => proveNatively(rapidsnark, run, order, ending), signal));
+      if (proved !== undefined) return proved;
+      const answer = await (proveOrBlame?.({
+        job,
+        order,
+        zkeySha256: own?.artifacts.zkey?.sha256,
+        witnessSha256: order.task_files && hashes?.get("witness"),
+        signal: signal ?? over.signal,
+        beforeSnarkjs,
+      }) ?? run(order, signal, beforeSnarkjs));
+      if (answer.type !== "proved") throw new Error(`a thread answered ${answer.type}`);
+      const { proof, public_inputs, duration_ms } = answer;
+      return { proof, public_inputs, duration_ms };
+    },
+    async writeWitness(job, signal) {
+      await run(job, signal);
+    },
+    async close() {
+      over.abort();
+      await Promise.allSettled(programs);
+      await close();
+    },
+  };
+  return prover;
+}
+
+/** Proves the benchmark's empty circuit, which needs no thread. */
+function proveNothing(job: ProofJob): Proved {
+  witnessInput(job);
+  return { proof: {}, public_inputs: [validSecrets(job.input).context], duration_ms: 0 };
+}

@@ -1,0 +1,61 @@
+// A fingerprint identifies exactly how a witness fails to satisfy a key. It depends on nothing but those two files, so a wrong witness has
+// the same one in every proof, whichever prover makes it. A machine that miscalculates gets a different one each time, or none.
+//
+// A fingerprint lets its reader test guesses at the witness. IT MUST NEVER LEAVE THE PROCESS, not even in a log.
+
+import { createHash } from "node:crypto";
+import { pippenger } from "@noble/curves/abstract/curve.js";
+import { bls12_381 } from "@noble/curves/bls12-381.js";
+import { bn254 } from "@noble/curves/bn254.js";
+import type { ProvingKey, Witness } from "../files/binary-files.ts";
+import { violatedGates } from "../plonk/gates.ts";
+import type { ThreadProof } from "../thread-job.ts";
+
+/**
+ * Returns undefined if nothing shows that the witness is wrong.
+ * @param invalid the proof that the verifier has rejected, if the prover got that far
+ * @throws {BadFile}
+ */
+export async function fingerprintOf(
+  zkey: string,
+  header: ProvingKey,
+  witness: Witness,
+  invalid: ThreadProof | undefined,
+): Promise<string | undefined> {
+  if (header.verifying_key.protocol !== "groth16") return violatedGates(zkey, header, witness);
+  return invalid && residueOf(header, invalid);
+}
+
+/**
+ * A Groth16 key has no matrix C, so its constraints can't be checked one by one. Instead, this hashes the factor by which a proof misses the
+ * verification equation, in which all blinding cancels out. It doesn't use the verifier, because that may be what is broken.
+ */
+function residueOf(
+  { verifying_key: key, order }: ProvingKey,
+  { proof, public_inputs }: ThreadProof,
+): string | undefined {
+  const { G1, G2, fields, pairingBatch } = key.curve === "bn128" ? bn254 : bls12_381;
+  function g1(point: unknown) {
+    const [x = 0n, y = 0n, z] = (point as string[]).map(BigInt);
+    return z === 0n ? G1.Point.ZERO : G1.Point.fromAffine({ x, y });
+  }
+  function g2(point: unknown) {
+    const [x0 = 0n, x1 = 0n, y0 = 0n, y1 = 0n] = (point as string[][]).flat().map(BigInt);
+    return G2.Point.fromAffine({ x: { c0: x0, c1: x1 }, y: { c0: y0, c1: y1 } });
+  }
+  try {
+    const signals = ["1", ...public_inputs].map((signal) => BigInt(signal) % order);
+    const pairs = [
+      { g1: g1(proof.pi_a).negate(), g2: g2(proof.pi_b) },
+      { g1: g1(key.vk_alpha_1), g2: g2(key.vk_beta_2) },
+      { g1: pippenger(G1.Point, (key.IC as unknown[]).map(g1), signals), g2: g2(key.vk_gamma_2) },
+      { g1: g1(proof.pi_c), g2: g2(key.vk_delta_2) },
+    ];
+    const residue = pairingBatch(pairs.filter((pair) => !pair.g1.is0()));
+    if (fields.Fp12.eql(residue, fields.Fp12.ONE)) return undefined;
+    return createHash("sha256").update(fields.Fp12.toBytes(residue)).digest("hex");
+  } catch {
+    // A point is outside its group, which no witness can cause.
+    return undefined;
+  }
+}

@@ -1,0 +1,181 @@
+/** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
+import { createHash } from "node:crypto";
+import { readFile, writeFile } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
+import { parseExactJson } from "../../../src/api/json-file.ts";
+import {
+  InvalidField,
+  readSignals,
+  type SignalValues,
+  toElement,
+  withQuotedIntegers,
+} from "../../../src/proofs/signal-input.ts";
+import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
+import { BadFile, readWitness, type Witness, witnessIn } from "../files/binary-files.ts";
+import { collectAfter } from "../../machine/garbage-collection.ts";
+import { builtInContent, builtInFiles } from "../files/built-in-files.ts";
+import { type Calculator, loadCalculator, NoWitness, WrongSignals } from "../calculator/calculator.ts";
+import { withLogFile } from "../calculator/circuit-log.ts";
+import { damagedCopy } from "../files/damaged-copy.ts";
+import { assertExpected } from "./expected-signals.ts";
+import { explainSignals, explainTrace } from "../calculator/input-errors.ts";
+import { joinedSignals, readInputFile } from "../files/input-file.ts";
+import { invalidInput } from "../../failures/prover-error.ts";
+import { loadSnarkjs } from "./snarkjs.ts";
+import type { ThreadJob } from "../thread-job.ts";
+import { witnessInput } from "../../contract/proof-job.ts";
+import { calculateAsPlanned } from "../calculator/witness-plan.ts";
+
+/** The limit for the wasm files whose calculators a thread keeps, beside the one that it used last. */
+const KEPT_BYTES_MAX = 32_000_000;
+/** The calculators are kept by path, the least recently used first. The path of a registered file has its hash. */
+const calculators = new Map<
+  string,
+  { readonly calculator: Calculator | undefined; readonly bytes: number }
+>();
+
+/** Returns the path of the registered wasm, if the job's witness comes from this thread's cached calculator. */
+function cachedWasmOf({ files, task_files, original_wasm, plan }: ThreadJob): string | undefined {
+  // The main thread has to learn of a recompiled calculator's failure, and reruns the job itself.
+  if (plan?.recompiled !== undefined) return undefined;
+  return original_wasm || task_files?.witness !== undefined ? undefined : files?.wasm;
+}
+
+/**
+ * A damaged calculator could reject a valid input, so only the original wasm's rejection counts.
+ * Throws `ProverError`, or `BadFile` for the circuit's wasm.
+ */
+export async function witnessOf(job: ThreadJob): Promise<Witness> {
+  try {
+    return await expectedWitness(job);
+  } catch (error) {
+    const wasm = cachedWasmOf(job);
+    if (wasm === undefined || error instanceof RangeError) throw error;
+    const witness = await expectedWitness({ ...job, original_wasm: true });
+    calculators.delete(wasm);
+    return witness;
+  }
+}
+
+/** Checks whether the original wasm calculates a different witness. If so, it discards the cached calculator. */
+export async function isMiscalculated(job: ThreadJob, { file }: Witness): Promise<boolean> {
+  const wasm = cachedWasmOf(job);
+  if (wasm === undefined) return false;
+  const original = await expectedWitness({ ...job, original_wasm: true });
+  if (isDeepStrictEqual(original.file, file)) return false;
+  calculators.delete(wasm);
+  return true;
+}
+
+async function expectedWitness(job: ThreadJob): Promise<Witness> {
+  const { circuit, task_files, expected = [] } = job;
+  try {
+    const witness =
+      task_files?.witness === undefined
+        ? witnessIn(await calculate(job), expected.length)
+        : await readWitness(task_files.witness, expected.length).catch((error: unknown) => {
+            throw error instanceof BadFile ? new InvalidField("files.witness", error.message) : error;
+          });
+    assertExpected(job, witness);
+    return witness;
+  } catch (error) {
+    if (error instanceof WrongSignals) throw invalidInput(explainSignals(circuit, error, job.inputs));
+    if (error instanceof NoWitness) throw invalidInput(explainTrace(error.message));
+    throw error instanceof InvalidField ? invalidInput(error.message) : error;
+  }
+}
+
+/**
+ * Writes the input for a witness command. Every value becomes a reduced decimal string, because circom's C++ calculator aborts on `true`
+ * and `"-3"`, and silently rounds an unquoted number above 2^53. Throws `ProverError`.
+ */
+export async function writeSignals(
+  job: ThreadJob,
+  { path, order }: NonNullable<ThreadJob["signals_file"]>,
+): Promise<void> {
+  const signals = await signalsOf(job, (bytes) => withQuotedIntegers(parseExactJson(bytes))).catch(
+    (error: unknown) => {
+      throw error instanceof InvalidField ? invalidInput(error.message) : error;
+    },
+  );
+  const entries = [...signals]
+    .filter(([, values]) => values.length > 0)
+    .map(([name, values]) => {
+      const decimals = values.map((value) => String(toElement(value, order)));
+      return [name, decimals.length === 1 ? decimals[0] : decimals];
+    });
+  await writeFile(path, JSON.stringify(Object.fromEntries(entries)), { mode: 0o600 });
+}
+
+async function signalsOf(job: ThreadJob, parse?: typeof parseExactJson): Promise<SignalValues> {
+  const inline = readSignals(job.files === undefined ? witnessInput(job) : job.input, "input");
+  const path = job.task_files?.input;
+  if (path === undefined) return inline;
+  return joinedSignals(inline, await readInputFile(path, parse));
+}
+
+/** A field such as `id` is no number either, but its fault is that the circuit has no such signal. */
+function asUnknownSignal(error: unknown, calculator: Calculator | undefined): unknown {
+  if (!(error instanceof InvalidField) || calculator === undefined) return error;
+  const [, name] = /^(?:files\.)?input\.(.+)/s.exec(error.field) ?? [];
+  if (name === undefined || calculator.locator(0)(name) !== undefined) return error;
+  return new WrongSignals({ type: "unknown", name }, []);
+}
+
+/** Reads the wasm again, and compiles exactly the bytes whose hash it has checked. */
+async function originalCalculator(
+  { circuit, wasm_sha256 }: ThreadJob,
+  wasm: string,
+): Promise<Calculator | undefined> {
+  const code = await readFile(wasm);
+  if (wasm_sha256 === undefined || createHash("sha256").update(code).digest("hex") === wasm_sha256)
+    return loadCalculator(code, { original: true });
+  calculators.delete(wasm);
+  throw await damagedCopy(wasm, `the wasm of ${circuit}`);
+}
+
+async function cachedCalculator(
+  { circuit, files }: ThreadJob,
+  wasm: string,
+): Promise<Calculator | undefined> {
+  let kept = calculators.get(wasm);
+  calculators.delete(wasm);
+  if (kept === undefined) {
+    let bytes = 0;
+    for (const [path, other] of [...calculators].reverse()) {
+      bytes += other.bytes;
+      if (bytes > KEPT_BYTES_MAX) calculators.delete(path);
+    }
+    const code = await (files === undefined ? builtInContent(circuit, "wasm") : readFile(wasm));
+    kept = { calculator: await loadCalculator(code), bytes: code.length };
+  }
+  calculators.set(wasm, kept);
+  return kept.calculator;
+}
+
+async function calculate(job: ThreadJob): Promise<Uint8Array> {
+  const { wasm } = job.files ?? builtInFiles(job.circuit);
+  if (wasm === undefined)
+    throw new InvalidField("files.witness", "is missing, and the circuit has no witness calculator");
+  const calculator = await (job.original_wasm ? originalCalculator : cachedCalculator)(job, wasm);
+  const signals = await signalsOf(job).catch((error: unknown) =>
+    Promise.reject(asUnknownSignal(error, calculator)),
+  );
+  // Each instance of a calculator holds its addresses until it is collected.
+  if (ADDRESS_LIMIT !== undefined) collectAfter(Infinity);
+  if (calculator === undefined) return calculateForCircom1(wasm, signals);
+  if (job.plan !== undefined) return calculateAsPlanned(job.plan, calculator, signals);
+  return withLogFile(job.log_file, (onLog) => calculator.calculate(signals, onLog));
+}
+
+async function calculateForCircom1(wasm: string, signals: SignalValues): Promise<Uint8Array> {
+  const input = Object.fromEntries(Array.from(signals, ([name, values]) => [name, values.map(BigInt)]));
+  const file = { type: "mem" as const, data: new Uint8Array() };
+  const { wtns } = await loadSnarkjs();
+  await wtns.calculate(input, wasm, file, { sanityCheck: true }).catch((error: Error) => {
+    if (error instanceof RangeError) throw error;
+    // The numbers are removed, because the message has both sides of the constraint.
+    throw new NoWitness(error.message.replace(/ -?\d+\b| !=/g, ""));
+  });
+  return file.data;
+}

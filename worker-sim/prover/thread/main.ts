@@ -1,0 +1,163 @@
+// A worker thread that proves in the protocol and on the curve of the proving key: with the built-in prover, or else with snarkjs.
+// No module of a thread may have a top-level await: if the thread is ended during one, V8 can crash the whole pool.
+
+import { copyFile, readFile, writeFile } from "node:fs/promises";
+import { constants, getPriority, setPriority } from "node:os";
+import { compiled, installPoseidon } from "../../../src/proofs/poseidon/poseidon.ts";
+import { BadFile, misfit, type ProvingKey, readProvingKey, type Witness } from "../files/binary-files.ts";
+import { assertValid, loadChecked, proveBuiltIn } from "../built-in/checked.ts";
+import { collectAfter, collectWhenAsked } from "../../machine/garbage-collection.ts";
+import { scalarCountOf } from "../built-in/protocols.ts";
+import { builtInContent, zkeyOf } from "../files/built-in-files.ts";
+import { fits } from "../common/limits.ts";
+import { mclReady } from "../common/mcl.ts";
+import { dropEngine, useEngine } from "./engines.ts";
+import { fingerprintOf } from "./fingerprint.ts";
+import { isMiscalculated, witnessOf, writeSignals } from "./job-witness.ts";
+import { violatedGates } from "../plonk/gates.ts";
+import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "../../failures/prover-error.ts";
+import { closingFiles, loadSnarkjs } from "./snarkjs.ts";
+import type { ThreadAnswer, ThreadOrder, ThreadProof } from "../thread-job.ts";
+
+/** Proofs must not delay the heartbeats of a cluster on the same machine. */
+const PRIORITY = constants.priority.PRIORITY_BELOW_NORMAL;
+/** For a smaller witness, the messages between threads take longer than the work. */
+const SPREAD_SIGNALS_MIN = 500;
+/** A proof with a larger key leaves much memory in the engine of snarkjs, and takes far longer than building a new engine. */
+const KEPT_ENGINE_KEY_BYTES_MAX = 20e6;
+/** The PLONK and FFLONK provers of snarkjs throw these errors for a witness that does not satisfy the key. */
+const UNSATISFIED = /Polynomial (?:is not (?:divisible|well calculated)|does not divide)|Copy constraints/;
+const POSEIDON = new URL("../../../src/proofs/poseidon/poseidon.wasm", import.meta.url);
+
+// snarkjs prints the signals of circom 1, but the log must not contain inputs.
+Object.assign(console, { log() {}, error() {} });
+const ready = Promise.all([mclReady, readFile(POSEIDON).then(compiled).then(installPoseidon)]);
+// On Linux this sets the priority of this thread only, and of threads that it starts later. The threads of libuv, which read
+// files, were started by the line above. On other systems it sets the priority of the whole process.
+if (getPriority() < PRIORITY) setPriority(PRIORITY);
+collectWhenAsked();
+
+export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> {
+  await ready;
+  try {
+    return await carryOut(order);
+  } catch (error) {
+    if (error instanceof ProverError)
+      return {
+        type: "failed",
+        code: error.code,
+        message: error.message,
+        unsatisfiedKey: error.unsatisfiedKey,
+      };
+    if (!(error instanceof BadFile)) throw error;
+    return {
+      type: "failed",
+      code: "key-mismatch",
+      message: `a file of the circuit ${order.circuit} ${error.message}`,
+    };
+  }
+}
+
+async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
+  const { circuit, witness_file, noir, to_verify, built_in } = order;
+  if (noir !== undefined && witness_file !== undefined) {
+    // The module is loaded only here, because it imports an optional package.
+    const { writeNoirWitness } = await import("./noir-witness.ts");
+    await writeNoirWitness(order, noir, witness_file);
+    return { type: "written" };
+  }
+  if (to_verify !== undefined) {
+    assertValid(circuit, await readProvingKey(zkeyOf(order)), to_verify);
+    return { type: "verified" };
+  }
+  if (order.signals_file !== undefined) {
+    await writeSignals(order, order.signals_file);
+    return { type: "written" };
+  }
+  if (order.load_key) return load(order);
+  const began_ms = performance.now();
+  const witness = await witnessOf(order);
+  const { file } = witness;
+  if (witness_file !== undefined) {
+    if (order.for_zkey) assertFits(order, await readHeader(order), witness);
+    await (typeof file === "string" ? copyFile(file, witness_file) : writeFile(witness_file, file));
+    return { type: "written" };
+  }
+  const header = built_in?.key.header ?? (await readHeader(order));
+  // A calculated witness of the wrong size is evidence of mismatched files, just as an invalid proof is.
+  const wrongSize = order.diagnose && order.task_files?.witness === undefined && misfit(witness, header);
+  if (wrongSize)
+    return (await isMiscalculated(order, witness))
+      ? { type: "miscalculated" }
+      : { type: "unproved", fingerprint: wrongSize };
+  assertFits(order, header, witness);
+  let unverified: ThreadProof | undefined;
+  const onProof = (made: ThreadProof) => {
+    unverified = made;
+  };
+  const proving = built_in
+    ? proveBuiltIn(built_in.key, witness, built_in.helpers, onProof)
+    : proveWithSnarkjs(order, header, witness, onProof).catch((error: unknown) =>
+        order.diagnose && isUnsatisfiedKey(error) ? undefined : Promise.reject(error),
+      );
+  const made = await proving.finally(() => collectAfter(scalarCountOf(header)));
+  if (made === undefined) {
+    if (await isMiscalculated(order, witness)) return { type: "miscalculated" };
+    if (!order.diagnose) return { type: "unproved" };
+    return { type: "unproved", fingerprint: await fingerprintOf(zkeyOf(order), header, witness, unverified) };
+  }
+  return { type: "proved", ...made, duration_ms: Math.round(performance.now() - began_ms) };
+}
+
+async function load(order: ThreadOrder): Promise<ThreadAnswer> {
+  const header = await readHeader(order);
+  if (!fits(header)) return { type: "unsuited" };
+  const key = await loadChecked(zkeyOf(order), header).finally(() => collectAfter(scalarCountOf(header)));
+  return key === undefined ? { type: "unproved" } : { type: "loaded", key };
+}
+
+async function proveWithSnarkjs(
+  order: ThreadOrder,
+  header: ProvingKey,
+  witness: Witness,
+  onProof: (made: ThreadProof) => void,
+): Promise<ThreadProof> {
+  const { circuit, files, cores, is_fallback } = order;
+  const { protocol, curve, nPublic } = header.verifying_key;
+  // snarkjs crashes on such a key with any witness, so the gates must tell whose fault the failure is.
+  if (is_fallback && protocol === "plonk" && nPublic === 0) {
+    if (await violatedGates(zkeyOf(order), header, witness)) throw unsatisfiedKeyError(circuit);
+    throw new ProverError(
+      "prover-crashed",
+      `the witness satisfies the gates of ${circuit}, but the built-in prover found no valid proof. Either the prover is malfunctioning on this machine, or the key is damaged`,
+    );
+  }
+  const snarkjs = await loadSnarkjs();
+  const engine_cores = is_fallback || witness.witness_size < SPREAD_SIGNALS_MIN ? 1 : cores;
+  const drops_engine = is_fallback || header.bytes > KEPT_ENGINE_KEY_BYTES_MAX;
+  await useEngine(curve, engine_cores);
+  const zkey = files?.zkey ?? (await builtInContent(circuit, "zkey"));
+  const { proof, publicSignals } = await closingFiles(() => snarkjs[protocol].prove(zkey, witness.file))
+    .catch((error: unknown) => {
+      throw UNSATISFIED.test(String(error)) ? unsatisfiedKeyError(circuit) : error;
+    })
+    .finally(() => drops_engine && dropEngine(curve, engine_cores));
+  // A witness file may hold numbers above the field's order, which snarkjs returns as they are.
+  const public_inputs = publicSignals.map((signal) => String(BigInt(signal) % header.order));
+  onProof({ proof, public_inputs });
+  if (protocol !== "fflonk") assertValid(circuit, header, { proof, public_inputs });
+  return { proof, public_inputs };
+}
+
+async function readHeader(order: ThreadOrder): Promise<ProvingKey> {
+  // This compares a built-in key with the manifest.
+  if (order.files === undefined) await builtInContent(order.circuit, "zkey");
+  return readProvingKey(zkeyOf(order));
+}
+
+function assertFits({ circuit, task_files }: ThreadOrder, header: ProvingKey, witness: Witness): void {
+  const reason = misfit(witness, header);
+  if (reason === undefined) return;
+  const code = task_files?.witness === undefined ? "key-mismatch" : "invalid-input";
+  throw new ProverError(code, `the witness does not match the proving key of ${circuit}: ${reason}`);
+}

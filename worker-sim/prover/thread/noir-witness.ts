@@ -1,0 +1,121 @@
+/**
+ * The witness of a Noir program, in a proving thread. Noir's own errors quote private values, so none of their text is passed on:
+ * Troika reads the input itself, and describes a failed assertion with the program's source and its constant messages.
+ */
+import { writeFile } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
+import { type CompiledCircuit, Noir } from "@noir-lang/noir_js";
+import { parseToml } from "../../../process/toml.ts";
+import { decodeText, parseExactJson } from "../../../src/api/json-file.ts";
+import { type Abi, wordCount } from "../../../src/proofs/systems/noir/abi.ts";
+import { VERSIONS } from "../../../src/proofs/systems/noir/format.ts";
+import { fieldOf, pinnedWords, valueWords } from "../../../src/proofs/systems/noir/values.ts";
+import { InvalidField } from "../../../src/proofs/systems/system.ts";
+import { readInputFile } from "../files/input-file.ts";
+import { ProverError } from "../../failures/prover-error.ts";
+import type { ThreadJob } from "../thread-job.ts";
+import { type Program, readProgram } from "../files/noir-program.ts";
+
+const FILE = "files.input";
+const CALLS_SHOWN = 3;
+const CALL_LENGTH_MAX = 200;
+
+/** What noir_js adds to its errors. */
+interface ExecutionError extends Error {
+  readonly rawAssertionPayload?: { readonly selector: string };
+  /** The outermost call comes first, and each has the form "at SOURCE (PATH:LINE:COLUMN)". */
+  readonly noirCallStack?: readonly string[];
+}
+
+/** Reads JSON or TOML. They can be told apart, because no TOML document begins with a brace. */
+function parseJsonOrToml(source: Uint8Array | string): unknown {
+  const text = typeof source === "string" ? source : decodeText(source);
+  return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
+}
+
+/** The file may be a whole Prover.toml, whose public parameters the task repeats. */
+function parameterWords({ parameters }: Abi, input: unknown, file: unknown): bigint[] {
+  return parameters.flatMap(({ name, type }) => {
+    const [inline, filed] = [fieldOf(input, name), fieldOf(file, name)];
+    if (filed === undefined) return valueWords(type, inline, `input.${name}`);
+    const words = valueWords(type, filed, `${FILE}.${name}`);
+    if (inline === undefined || isDeepStrictEqual(words, valueWords(type, inline, `input.${name}`)))
+      return words;
+    throw new InvalidField(`${FILE}.${name}`, `differs from input.${name}`);
+  });
+}
+
+function reasonOf(error: ExecutionError, { compiled }: Program): string {
+  const message = compiled.abi.error_types[error.rawAssertionPayload?.selector ?? ""]?.string;
+  const [, builtin] = /blackbox function: ([a-z][a-z0-9_]*)/.exec(error.message) ?? [];
+  const calls = (error.noirCallStack ?? []).slice(-CALLS_SHOWN).map((call) => {
+    const [, source = call, place = ""] = /^at (.*) \((?:.*[\\/])?([^\\/]+)\)$/s.exec(call) ?? [];
+    return ` at \`${source.replaceAll(/\s+/g, " ").slice(0, CALL_LENGTH_MAX)}\` (${place})`;
+  });
+  const what = builtin === undefined ? "an assertion failed" : `the function ${builtin} failed`;
+  return `${what}${message === undefined ? "" : ` with "${message}"`}${calls.reverse().join(", called")}`;
+}
+
+/** Noir lays all parameters out as one list of words, so it gets them as such, and returns one. */
+async function execute(program: Program, words: readonly bigint[], refusal: (reason: string) => Error) {
+  const list = (length: number) => ({ kind: "array", length, type: { kind: "field" } });
+  const { return_type } = program.abi;
+  const abi = {
+    parameters: [{ name: "words", type: list(words.length), visibility: "private" }],
+    return_type: return_type && { abi_type: list(wordCount(return_type.abi_type)), visibility: "public" },
+    error_types: {},
+  };
+  let oracle: string | undefined;
+  const answer = async (name: string): Promise<[]> => {
+    if (name === "print") return [];
+    oracle = name;
+    throw new Error("no such oracle");
+  };
+  try {
+    const noir = new Noir({ ...program.compiled, abi } as unknown as CompiledCircuit);
+    const { witness, returnValue } = await noir.execute({ words: words.map(String) }, answer);
+    return { witness, returned: ((returnValue ?? []) as readonly string[]).map(BigInt) };
+  } catch (thrown) {
+    const error = thrown as ExecutionError;
+    if (oracle !== undefined)
+      throw refusal(
+        `the program calls the oracle ${oracle}, which pools don't support. Calculate the witness yourself, and send it as a file named witness`,
+      );
+    if (error.message.startsWith("Failed to deserialize"))
+      throw new ProverError(
+        "key-mismatch",
+        `noir_js cannot read a program compiled by Noir ${program.noir_version}. ${VERSIONS}`,
+      );
+    // noir_js gives this field to each error of the program. Other errors come from its WebAssembly.
+    if (!("rawAssertionPayload" in error))
+      throw new ProverError(
+        "prover-crashed",
+        "noir_js crashed; its 4 GB of memory may be too little for the witness",
+      );
+    throw refusal(reasonOf(error, program));
+  }
+}
+
+/** Throws `ProverError`, or `BadFile` for the program. */
+export async function writeNoirWitness(job: ThreadJob, path: string, witness_file: string): Promise<void> {
+  const { circuit, input, task_files, expected = [] } = job;
+  const refusal = (reason: string) =>
+    new ProverError("invalid-input", `${circuit} rejected the input: ${reason}`);
+  try {
+    const program = await readProgram(path);
+    const file =
+      task_files?.input === undefined
+        ? undefined
+        : await readInputFile(task_files.input, parseJsonOrToml, "is neither JSON nor TOML");
+    const words = parameterWords(program.abi, input, file);
+    const given = [pinnedWords(program.abi, input, "input"), pinnedWords(program.abi, file, FILE)];
+    const { witness, returned } = await execute(program, words, refusal);
+    const stated = expected.slice(expected.length - returned.length).map(({ value }) => value);
+    for (const pinned of [stated, ...given])
+      if (pinned.some((word, i) => word !== null && BigInt(word) !== returned[i]))
+        throw refusal("the program's return value differs from the one that the task expects");
+    await writeFile(witness_file, witness, { mode: 0o600 });
+  } catch (error) {
+    throw error instanceof InvalidField ? refusal(error.message) : error;
+  }
+}

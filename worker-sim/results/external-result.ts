@@ -1,0 +1,38 @@
+/** What a prover has written to `{output}`: a file, or a folder, which travels as one tar file. All functions throw `ProverError`. */
+
+import { access, constants, lstat } from "node:fs/promises";
+import { join } from "node:path";
+import type { Proved } from "../contract/prover.ts";
+import { ProverError } from "../failures/prover-error.ts";
+import { namesIn } from "./tar.ts";
+
+type ExternalResult = Pick<Proved, "proof" | "public_inputs" | "output">;
+
+function noResult(wrote: string): ProverError {
+  return new ProverError("no-proof", `The prover reported success, but ${wrote}.`);
+}
+
+/** Symbolic links are refused, because they would not survive the removal of the attempt's directory. */
+export async function externalResult(output: string, may_be_empty: boolean): Promise<ExternalResult> {
+  const found = await lstat(output).catch(() => undefined);
+  if (!found?.isFile() && !found?.isDirectory())
+    throw noResult("wrote no regular file or directory to {output}");
+  if ((found.isFile() ? found.size : await bytesIn(output)) === 0 && !may_be_empty)
+    throw noResult('wrote 0 bytes to {output}. If an empty result is valid, set "empty_output" to true');
+  return { proof: {}, public_inputs: [], output };
+}
+
+async function bytesIn(folder: string): Promise<number> {
+  let bytes = 0;
+  for (const name of await namesIn(folder)) {
+    const found = await lstat(join(folder, name));
+    const shown = `${JSON.stringify(name)} in {output}`;
+    if (found.isFile()) bytes += found.size;
+    else if (!found.isDirectory()) throw noResult(`${shown} is not a regular file or directory`);
+    // The upload would wait for ever for a file that cannot be read.
+    await access(join(folder, name), constants.R_OK).catch(() => {
+      throw noResult(`the pool's user has no permission to read ${shown}`);
+    });
+  }
+  return bytes;
+}

@@ -1,0 +1,67 @@
+/** Runs a native prover that ends by itself. It has no guard process like a command, whose start takes as long as a small proof. */
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { constants, setPriority } from "node:os";
+import { signalGroup } from "../../process/guard.ts";
+import { createTail } from "./output.ts";
+import { ProverError } from "../failures/prover-error.ts";
+
+export interface NativeProgram {
+  /** Messages call the program by this name. */
+  readonly title: string;
+  readonly program: string;
+  readonly env: NodeJS.ProcessEnv;
+  /** Takes out of the program's errors what must not be shown. */
+  readonly clean?: (stderr: string) => string;
+}
+
+const STDOUT_LENGTH_MAX = 65_536;
+
+/** A second Ctrl-C ends the pool at once, and a detached program would go on proving. */
+const running = new Set<number>();
+process.on("exit", () => {
+  for (const pid of running) signalGroup(pid, "SIGKILL");
+});
+
+/** Returns the beginning of stdout. Rejects with `ProverError` or an `AbortError`. */
+export async function execute(
+  { title, program, env, clean = (stderr) => stderr }: NativeProgram,
+  args: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  signal.throwIfAborted();
+  // The program is detached, so that Ctrl-C in a terminal lets the pool finish its proofs.
+  const child = spawn(program, args, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
+  const { pid } = child;
+  if (pid === undefined) {
+    const [error] = await once(child, "error");
+    throw new ProverError("not-started", `${title} could not be started: ${error.message}.`);
+  }
+  try {
+    setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
+  } catch {
+    // The pool has a lower priority already.
+  }
+  const tail = createTail(undefined);
+  let stdout = "";
+  child.stderr.setEncoding("utf8").on("data", tail.take);
+  child.stdout.setEncoding("utf8").on("data", (text: string) => {
+    if (stdout.length < STDOUT_LENGTH_MAX) stdout += text;
+  });
+  const kill = () => signalGroup(pid, "SIGKILL");
+  signal.addEventListener("abort", kill);
+  running.add(pid);
+  await once(child, "close").finally(() => {
+    signal.removeEventListener("abort", kill);
+    running.delete(pid);
+  });
+  signal.throwIfAborted();
+  const { exitCode, signalCode } = child;
+  if (exitCode === 0) return stdout;
+  throw new ProverError(
+    exitCode === null ? `killed-${signalCode}` : `exit-${exitCode}`,
+    `${title} failed. ${clean(tail.text())}`.trim(),
+    { output: clean(tail.text()) },
+  );
+}

@@ -1,0 +1,89 @@
+/** What is kept of a program's output while it streams: the error of its attempt, and a longer excerpt for its operator. */
+import { shortened } from "../../src/state-machine/shortened.ts";
+import { FailureReason } from "../failures/failure-reason.ts";
+
+const MESSAGE_BYTES_MAX = 2_000;
+/** A message of this length reaches the cluster whole. */
+const UNCUT_LENGTH = 900;
+const EXCERPT_END_LENGTH = 32_000;
+
+export type OnProgress = ((share: number) => void) | undefined;
+
+interface Tail {
+  take(chunk: string): void;
+  /** Returns a short text whole. Of a longer one, it returns the fatal error and the end, without stack traces. */
+  text(): string;
+  /** Returns the texts that can blame the machine for a job that was answered with this error. */
+  blamingWith(error: string): readonly string[];
+}
+
+/** Reads stderr. Lines like `progress 0.4` are for the coordinator, and are left out. */
+export function createTail(onProgress: OnProgress): Tail {
+  const reason = new FailureReason();
+  let [start, end, line] = ["", "", ""];
+  function endLine(): void {
+    const share = Number(/^progress (\d(?:\.\d+)?)\s*$/.exec(line)?.[1] ?? Number.NaN);
+    if (share >= 0 && share <= 1) onProgress?.(share);
+    else {
+      if (start.length <= UNCUT_LENGTH) start += line;
+      const kind = reason.add(line);
+      if (kind !== "trace") end = kind === "fatal" ? "" : (end + line).slice(-2 * MESSAGE_BYTES_MAX);
+    }
+    line = "";
+  }
+  return {
+    take(chunk) {
+      for (const part of chunk.split(/(?<=\n)/)) {
+        line = shortened(line + part, 2 * MESSAGE_BYTES_MAX);
+        if (part.endsWith("\n")) endLine();
+      }
+    },
+    blamingWith(error) {
+      if (line !== "") endLine();
+      return reason.blamingWith(error);
+    },
+    text() {
+      if (line !== "") endLine();
+      if (start.length <= UNCUT_LENGTH) return start.trim();
+      const { fatal } = reason;
+      if (fatal === "") return lastBytes(end, MESSAGE_BYTES_MAX) || start.slice(0, UNCUT_LENGTH).trim();
+      const after = lastBytes(end, UNCUT_LENGTH - fatal.length);
+      return after === "" ? fatal : `${fatal}\n…\n${after}`;
+    },
+  };
+}
+
+function lastBytes(text: string, bytes: number): string {
+  const end = Buffer.from(text.trim()).subarray(-bytes);
+  // The cut can be inside a character.
+  return end.toString().replace(/^\uFFFD+/, "");
+}
+
+/** Keeps the beginning and the end of one stream. */
+class Excerpt {
+  #first = "";
+  #last = "";
+  #length = 0;
+
+  take(chunk: string): void {
+    const room = EXCERPT_END_LENGTH - this.#first.length;
+    this.#first += chunk.slice(0, room);
+    this.#last = (this.#last + chunk.slice(room)).slice(-EXCERPT_END_LENGTH);
+    this.#length += chunk.length;
+  }
+
+  toString(): string {
+    const left_out = this.#length - this.#first.length - this.#last.length;
+    return this.#first + (left_out > 0 ? `\n[${left_out} characters omitted]\n` : "") + this.#last;
+  }
+}
+
+/** Both outputs of one run or job. They can quote inputs, so they must reach neither the cluster nor the log. */
+export class Transcript {
+  readonly stdout = new Excerpt();
+  readonly stderr = new Excerpt();
+
+  toString(): string {
+    return `==== stdout ====\n${this.stdout}\n==== stderr ====\n${this.stderr}`;
+  }
+}

@@ -1,0 +1,92 @@
+/** Reads the result of a command: the files that snarkjs, rapidsnark and gnark write, or a JSON object among the lines on stdout. */
+
+import { isUtf8 } from "node:buffer";
+import { open } from "node:fs/promises";
+import type { z } from "zod";
+import { parseJson } from "../../src/api/json-file.ts";
+import { factsOf, hasResultFile } from "../../src/proofs/systems/catalog.ts";
+import { systemNamed } from "../../src/proofs/systems/index.ts";
+import { protocolNamed } from "../../src/proofs/systems/protocols.ts";
+import { ProverError } from "../failures/prover-error.ts";
+import { objectsIn } from "./json-in-log.ts";
+import { RESULT_BYTES_MAX } from "./run-command.ts";
+
+export interface Result {
+  readonly proof: Record<string, unknown>;
+  readonly public_inputs: readonly string[];
+}
+
+/** @throws {ProverError} `no-proof` */
+export async function readResult(
+  system: string,
+  paths: { readonly proof: string; readonly public: string },
+  stdout: string,
+): Promise<Result> {
+  const output = systemNamed(system)?.output;
+  if (output === undefined) throw noProof(`this version of the pool can't read ${system} proofs`);
+  const binary = protocolNamed(system)?.dialect !== undefined;
+  const proof = await readContent(paths.proof, binary);
+  if (proof === undefined) return parsed(output, fromStdout(output, stdout));
+  if (factsOf(system)?.states !== "signals") return parsed(output, proof);
+  const signals = await readContent(paths.public, binary);
+  // rapidsnark writes null for a circuit without public signals.
+  const files = output.safeParse({ proof, public_inputs: signals === null ? [] : signals });
+  if (files.success) return files.data;
+  const unreadable = files.error.issues.find(({ code }) => code === "custom");
+  if (unreadable !== undefined) throw noProof(`public.json ${unreadable.message}`);
+  throw noProof("proof.json is not an object, or public.json is not a list of strings");
+}
+
+/** Whether a printed object is a result. Some systems have their results only as files. */
+export function isPrintedResult(system: string, object: unknown): boolean {
+  return !hasResultFile(system) && systemNamed(system)?.output.safeParse(object).success === true;
+}
+
+function parsed<Schema extends z.ZodType>(schema: Schema, output: unknown): z.output<Schema> {
+  const { success, data, error } = schema.safeParse(output);
+  if (success) return data;
+  const [issue] = error.issues;
+  throw noProof(`the output has the wrong format (${issue?.path.join(".") || "object"}: ${issue?.message})`);
+}
+
+/** The last object that is a result. Without one, the last object, so that the error says what it lacks. */
+function fromStdout(schema: z.ZodType, stdout: string): unknown {
+  const objects = [...objectsIn(stdout)];
+  const found = objects.findLast((object) => schema.safeParse(object).success) ?? objects.at(-1);
+  if (found === undefined) throw noProof("there is no proof.json, and stdout has no JSON object");
+  return found;
+}
+
+/** Returns undefined if there is no such file. With `binary`, a file that is not text becomes "0x" and its bytes. */
+async function readContent(path: string, binary: boolean): Promise<unknown> {
+  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return undefined;
+    throw noProof(`${path} cannot be read (${error.code})`);
+  });
+  if (file === undefined) return undefined;
+  try {
+    const stats = await file.stat();
+    if (!stats.isFile() || stats.size > RESULT_BYTES_MAX) {
+      throw noProof(`${path} isn't a regular file, or is larger than ${RESULT_BYTES_MAX} bytes`);
+    }
+    return contentOf(path, await file.readFile(), binary);
+  } finally {
+    await file.close();
+  }
+}
+
+function contentOf(path: string, bytes: Buffer, binary: boolean): unknown {
+  try {
+    return parseJson(bytes);
+  } catch (error) {
+    // rapidsnark pads its JSON with zeros, and no binary file of gnark begins with a bracket.
+    const isText = /^[[{]/.test(bytes.toString("latin1", 0, 1)) || (isUtf8(bytes) && !bytes.includes(0));
+    if (binary && !isText) return `0x${bytes.toString("hex")}`;
+    if (error instanceof SyntaxError) throw noProof(`${path} is not JSON`);
+    throw error;
+  }
+}
+
+function noProof(reason: string): ProverError {
+  return new ProverError("no-proof", `The command exited with code 0, but ${reason}.`);
+}
