@@ -1,9 +1,12 @@
-/** Loads both entry points of snarkjs with the proving functions of `register.ts` in the place of their own. */
+/**
+ * Module loader hooks that patch snarkjs's ESM and CommonJS entry points to use the proving functions from
+ * `register.ts`.
+ */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type Findings, newFindings, warnOfCopy } from "./warnings.ts";
 
-/** The name of the global symbol under which `register.ts` offers its function `replace`. */
+/** The key of the global symbol under which `register.ts` exposes its `replace` function. */
 export const REPLACE = "troika.snarkjs.replace";
 export const COMMON_JS = /[\\/]snarkjs[\\/]build[\\/]main\.cjs$/;
 const ORIGINAL = "troika-original";
@@ -15,7 +18,7 @@ export function initialize(shared: Findings): void {
   findings = shared;
 }
 
-/** Whether this URL is the ES module of snarkjs as a program imports it, rather than as the wrapper does. */
+/** Whether `url` is snarkjs's ESM entry point. Returns false when our own wrapper imports the original. */
 export function isEntry(url: URL): boolean {
   return url.pathname.endsWith("/snarkjs/main.js") && !url.searchParams.has(ORIGINAL);
 }
@@ -31,14 +34,17 @@ export const { groth16, plonk, fflonk } = globalThis[Symbol.for("${REPLACE}")](o
   return { format: "module", source, shortCircuit: true };
 }
 
-/** Once another loader has supplied the source of a CommonJS module, whatever that module requires bypasses `Module.prototype.load`. */
+/**
+ * Patches the source of snarkjs's CommonJS build. We can't rely on `Module.prototype.load` alone: if another
+ * loader supplies the source of a CommonJS module, that module's `require` calls bypass it.
+ */
 function patchedCommonJs(path: string) {
   const source = `${readFileSync(path, "utf8")}
 ;Object.assign(exports, globalThis[Symbol.for("${REPLACE}")](exports, ${JSON.stringify(path)}));`;
   return { format: "commonjs", source, shortCircuit: true };
 }
 
-/** This is a hook for both `module.register` and `module.registerHooks`. */
+/** The `load` hook. It works with both `module.register` and `module.registerHooks`. */
 export function load<Context, Loaded>(
   url: string,
   context: Context,

@@ -1,18 +1,21 @@
-/** The variables that configure `troika/snarkjs`. They are read at each call, so a program can set them after its imports. */
+/**
+ * Reads the environment variables that configure `troika/snarkjs`. We read them on every call, so that a
+ * program can set them after importing the module.
+ */
 import { isRecipient } from "../src/client/age.ts";
 import { type Client, createClient } from "../src/client/index.ts";
 import { tokenFile } from "../worker-sim/pool/connection/token-file.ts";
 
 export interface Settings {
   readonly client: Client;
-  /** Undefined only if `TROIKA_SEAL` is `off`. */
+  /** The public key to encrypt private inputs to. Undefined only if `TROIKA_SEAL` is `off`. */
   readonly recipient: string | undefined;
   readonly timeout_ms: number | undefined;
-  /** These names or patterns choose among circuits that have the same key. */
+  /** Names or patterns from `TROIKA_CIRCUITS`, used to choose between circuits that share a key. */
   readonly preferred: readonly string[];
 }
 
-/** Node's timers take no longer delay. */
+/** The longest delay that Node's timers support. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 let connected: { readonly key: string; readonly client: Client } | undefined;
@@ -28,7 +31,10 @@ function clientOf({ TROIKA_URL: url, TROIKA_TOKEN, TROIKA_TOKEN_FILE }: NodeJS.P
   return connected.client;
 }
 
-/** The error never quotes the value, which may be a secret key. */
+/**
+ * Validates `TROIKA_SEAL`. Errors never include its value, in case the user set it to a secret key by
+ * mistake.
+ */
 async function recipientOf({ TROIKA_SEAL: value = "" }: NodeJS.ProcessEnv): Promise<string | undefined> {
   if (value === "off") return undefined;
   if (value !== "")

@@ -1,6 +1,6 @@
 /** The arguments and results of snarkjs's proving functions. */
 
-/** A path, the content, or a descriptor of snarkjs's library `fastfile`. */
+/** A file's path, its contents, or a descriptor for `fastfile`, the I/O library that snarkjs uses. */
 export type FileArgument =
   | string
   | Uint8Array
@@ -12,7 +12,7 @@ export interface ProofResult {
   publicSignals: string[];
 }
 
-/** The logger and the options that snarkjs takes after these arguments are ignored. */
+/** The proving functions of snarkjs. Their optional logger and options arguments are accepted but ignored. */
 export interface Proving {
   fullProve(
     input: object,

@@ -1,18 +1,27 @@
-/** Tells the user about copies of snarkjs that the hook can't replace. Each warning appears once, however many threads find its cause. */
+/**
+ * Warns about copies of snarkjs that the hook can't patch. Each warning is printed once, even if several
+ * threads detect the same problem.
+ */
 import { readFileSync, statSync, writeSync } from "node:fs";
 import { printable } from "../src/telemetry/printable.ts";
 
-/** Each prover of snarkjs contains one of these messages and the one below. They survive bundling and minification. */
+/**
+ * We recognize a bundled snarkjs by its error messages, which survive minification. Each of its provers
+ * contains one of these, as well as `WITNESS_MESSAGE`.
+ */
 const KEY_MESSAGES = ["groth16", "plonk", "fflonk"].map((protocol) => `zkey file is not ${protocol}`);
 const WITNESS_MESSAGE = "Invalid witness length";
-/** No smaller file can contain a prover, so most modules aren't read. */
+/** A smaller file can't contain a prover, so we can skip reading most modules. */
 const PROVER_BYTES_MIN = 8_000;
-/** These are the files behind the two entry points that the hook replaces. */
+/** Matches the files that make up the two snarkjs entry points that the hook already patches. */
 const REPLACED = /[\\/]snarkjs[\\/](?:src[\\/][^\\/]+|build[\\/]main\.cjs)$/;
 const NO_SCRIPT = /\.(?:json|node|wasm)$/;
 const CAUSES_MAX = 255;
 
-/** The memory that all threads share: whether snarkjs was found, followed by a hash of the cause of each warning so far. */
+/**
+ * State shared by all threads. The first element records whether snarkjs was found, and the rest are hashes
+ * that identify the warnings already printed.
+ */
 export type Findings = Int32Array;
 
 export const newFindings = (): Findings => new Int32Array(new SharedArrayBuffer(4 * (1 + CAUSES_MAX)));

@@ -1,10 +1,10 @@
 import { SettingProblem } from "./problem.ts";
 
 /**
- * The addresses of a cluster, which users separate by commas.
+ * Parses a comma-separated list of cluster URLs.
  *
- * @param name of the variable or flag
- * @throws {SettingProblem}
+ * @param name The environment variable or flag to mention in errors.
+ * @throws {SettingProblem} If the list is empty or contains an invalid URL.
  */
 export function addresses(name: string, text: string): readonly string[] {
   const urls = text

@@ -15,7 +15,7 @@ function read(...path: readonly string[]): string {
   }
 }
 
-/** mountinfo writes spaces and backslashes in octal. */
+/** Decodes the octal escapes that mountinfo uses for spaces and backslashes. */
 function unescapePath(path: string): string {
   return path.replaceAll(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8)));
 }
@@ -39,7 +39,10 @@ function cgroupDirectories(controller: string): readonly string[] {
   });
 }
 
-/** "max", -1 and a missing file all mean that there is no limit. */
+/**
+ * Returns the lowest limit set on this cgroup or its ancestors. "max", -1 and a missing file all mean
+ * unlimited.
+ */
 function lowestLimit(controller: string, limitIn: (directory: string) => number): number {
   return Math.min(
     ...cgroupDirectories(controller)

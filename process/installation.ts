@@ -1,30 +1,36 @@
-/** Where Troika itself is: in a clone, or in an installed package or release archive, into which nothing may be written. */
+/**
+ * Detects whether Troika is running from a source checkout, an npm package or a release archive. The last two
+ * must be treated as read-only.
+ */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 
-/** Only the package and the release archive contain this file as JavaScript. */
+/** True in the npm package and the release archive, where this file has been compiled to JavaScript. */
 export const PACKAGED: boolean = import.meta.url.endsWith(".js");
 
-/** The folder with Troika's package.json. */
+/** The directory that contains Troika's package.json. */
 export const INSTALLATION: string = resolve(import.meta.dirname, PACKAGED ? "../../.." : "..");
 
-/** The release archive contains its own Node, but not wrangler. */
+/** True in the release archive, which bundles Node but not wrangler. */
 export const ARCHIVED: boolean = PACKAGED && existsSync(resolve(INSTALLATION, "bin/node"));
 
-/** The arguments with which Node runs the command line. */
+/** The arguments to pass to Node to run the CLI. */
 export const LAUNCHER: readonly string[] = ["--no-warnings", resolve(INSTALLATION, "cli/troika.js")];
 
-/** In a clone, these commands have scripts of their own. */
+/** Commands that have their own npm script in a source checkout. */
 const SCRIPTS: ReadonlyMap<string, string> = new Map([
   ["start", "npm start"],
   ["smoke", "npm run smoke --"],
 ]);
 
-/** Returns what the user types to run `troika` with these words, in a clone, in a project or on a server. */
+/**
+ * Formats a `troika` command as the user would have to type it in a source checkout, in a project or on a
+ * server.
+ */
 export function commandLine(words: string): string {
   const script = SCRIPTS.get(words);
   if (!PACKAGED) return script ?? `npm run troika -- ${words}`;
-  // On an installed server, only commands with sudo have the operator's token.
+  // On an installed server, commands need sudo to read the operator's token.
   const hasSudo = process.env.SUDO_USER !== undefined && process.getuid?.() === 0;
   if (ARCHIVED && words !== "start")
     return `${hasSudo && script === undefined ? "sudo " : ""}troika ${words}`;

@@ -1,18 +1,21 @@
-/** Removes a directory when this process ends in a way that runs none of its code, such as `kill -9`. */
+/** Removes a directory even if this process dies without a chance to clean up, as with `kill -9`. */
 import { spawn } from "node:child_process";
 import type { Socket } from "node:net";
 import { resolve } from "node:path";
 
 /**
- * `read` returns when the kernel closes the pipe of the ended process. A service manager sends its signal to all processes, so the
- * shell ignores it. The first `rm` can fail while a command still writes, until its guard has ended it.
+ * `read` blocks until this process exits and the kernel closes the pipe. The shell ignores signals, because a
+ * service manager sends them to every process in the service. We retry `rm` because a command may keep
+ * writing to the directory until its guard stops it.
  */
 const SCRIPT = `trap '' HUP INT TERM; read -r _; rm -rf "$DIRECTORY" || { sleep 3; rm -rf "$DIRECTORY"; }`;
 
-/** Returns the function that cancels the removal. It does nothing on a system without a shell. */
+/**
+ * Schedules the removal, and returns a function that cancels it. Does nothing on a system without a shell.
+ */
 export function removeAfterExit(directory: string): () => void {
   try {
-    // A shell needs far less memory than another Node, and this one waits for as long as the process runs.
+    // The helper lives as long as this process, so use a shell, which needs far less memory than Node.
     const shell = spawn("/bin/sh", ["-c", SCRIPT], {
       env: { PATH: process.env.PATH, DIRECTORY: resolve(directory) },
       stdio: ["pipe", "ignore", "ignore"],

@@ -1,4 +1,7 @@
-/** Any other first word could be the name of a field, file or circuit, whose case matters. */
+/**
+ * Opening words that are safe to capitalize. Any other word could be the case-sensitive name of a field, file
+ * or circuit.
+ */
 const ORDINARY_START =
   /^(?:an?|all|another|the|there|this|these|that|its?|no|none|not|nothing|only|one|some|too|you|your|can't|cannot|couldn't|task|circuit|worker|replica|file|token) (?!must |has |needs |doesn't )/;
 

@@ -1,2 +1,5 @@
-/** Entry of a Worker that lets hosts of one's own reach the replicas of another Worker, while these move to the hosts. */
+/**
+ * The entry point of a gateway Worker, which lets self-hosted replicas reach those on Cloudflare while a
+ * cluster is migrating.
+ */
 export { PeerEntrance as default } from "./peer-entrance.ts";

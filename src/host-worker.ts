@@ -1,3 +1,3 @@
-/** Entry of the Worker on a host of one's own, where the process has one replica of the group. */
+/** The Worker's entry point on a self-hosted machine, where each process runs one replica. */
 export { PeerEntrance } from "./peer-entrance.ts";
 export { default, Replica } from "./worker.ts";

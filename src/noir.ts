@@ -1,8 +1,9 @@
 /**
- * Turns on the verification of Noir's proofs in a Worker that imports this file. It is apart from `worker.ts`, because workerd
- * compiles each WebAssembly module of a Worker at the start, also one that is never used.
+ * Import this file in a Worker to enable verification of Noir proofs. It is separate from `worker.ts` because
+ * workerd compiles all of a Worker's WebAssembly modules at startup, even unused ones.
  */
 import bbWasm from "../.dashboard/bb.wasm";
 
-// The package has this file as a bundle of its own, so it imports nothing else. `proofs/systems/noir/bb-wasm.ts` reads the name.
+// This file is published as a separate bundle, so it can't share modules with the Worker. Instead,
+// `proofs/systems/noir/bb-wasm.ts` reads this global.
 Object.assign(globalThis, { [Symbol.for("troika.bb")]: bbWasm });

@@ -1,5 +1,8 @@
-/** Turns on the verification of SP1's compressed proofs in a Worker that imports this file. `noir.ts` says why it is apart. */
+/**
+ * Import this file in a Worker to enable verification of compressed SP1 proofs. See `noir.ts` for why it is a
+ * separate file.
+ */
 import sp1Wasm from "../.dashboard/sp1.wasm";
 
-// `proofs/systems/sp1-compressed/verifier-wasm.ts` reads the name.
+// `proofs/systems/sp1-compressed/verifier-wasm.ts` reads this global.
 Object.assign(globalThis, { [Symbol.for("troika.sp1")]: sp1Wasm });

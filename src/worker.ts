@@ -1,4 +1,7 @@
-/** Entry of the Worker: the router answers every request, the Durable Object class is one replica of the group. */
+/**
+ * The Worker's entry point. The router handles all requests, and each instance of the Durable Object class is
+ * one replica.
+ */
 
 import viewer from "openapi-explorer/dist/browser/openapi-explorer.min.js" with { type: "text" };
 import dashboard from "../.dashboard/files.json";
@@ -19,11 +22,14 @@ import { route } from "./router/router.ts";
 
 export { Replica };
 
-// Compiled with the Worker: here no code is made out of bytes.
+// These modules are compiled with the Worker, because Workers can't compile WebAssembly at runtime.
 installPoseidon(poseidonModule);
 installCurve(bn254, () => bn254OnMcl(mclModule));
 
-/** Returns undefined on Cloudflare, where routers belong to no replica. */
+/**
+ * Returns the membership of this host's replica, or undefined on Cloudflare, where a router isn't tied to a
+ * replica.
+ */
 function membershipOf(env: Env, configuration: Configuration): HostMembership | undefined {
   const own = configuration.hosts?.own;
   return own === undefined

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 export interface WorkerBundle {
   readonly code: string;
-  /** Modules that the code imports, by the name that it imports them under, without "./". */
+  /** The WebAssembly modules that the code imports, keyed by import path without the leading "./". */
   readonly wasm: Readonly<Record<string, Uint8Array>>;
 }
 

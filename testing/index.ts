@@ -1,4 +1,4 @@
-/** `troika/testing`: a real cluster for the tests of a program that uses Troika. */
+/** `troika/testing`: runs a real cluster in your application's tests. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,31 +19,37 @@ export type { CircuitFiles };
 type Variables = Readonly<Record<string, string>>;
 
 export interface ClusterOptions {
-  /** Variables of the Worker, as in `wrangler.toml`. There are three replicas unless `REPLICAS` says otherwise. */
+  /** The cluster's settings, as in `wrangler.toml`. `REPLICAS` defaults to 3. */
   readonly variables?: Variables;
-  /** Also starts `troika pool`, with one thread. An object gives it variables, such as `PROVERS_FILE`. */
+  /**
+   * Whether to also start a single-threaded `troika pool`. Pass an object to set its environment variables,
+   * such as `PROVERS_FILE`.
+   */
   readonly pool?: boolean | Variables;
-  /** An operator's token for the client and the pool, if `variables` has `TROIKA_TOKENS`. */
+  /** An operator token for the client and the pool. Needed if `variables` includes `TROIKA_TOKENS`. */
   readonly token?: string;
-  /** Keeps the state there, for a later cluster. By default it is removed by `close`. */
+  /**
+   * Where to store the cluster's state, so that a later cluster can reuse it. Defaults to a temporary
+   * directory that `close` deletes.
+   */
   readonly directory?: string;
 }
 
 export interface TestCluster {
   readonly url: string;
   readonly client: Client;
-  /** The names of the replicas, from `coordinator-1` on. */
+  /** The names of the replicas, starting with `coordinator-1`. */
   readonly replicas: readonly string[];
   /** The lines that the Worker and the pool have logged, oldest first. */
   readonly logs: readonly string[];
   /** Registers a circuit from local files, as `troika circuits add` does. Rejects with the message of that command. */
   addCircuit(name: string, files: CircuitFiles): Promise<RegisteredCircuit>;
-  /** Waits until there is a leader, and returns its name. Rejects if no majority runs. */
+  /** Waits for a leader, and returns its name. Rejects if the cluster has no quorum. */
   leader(): Promise<string>;
-  /** The replica answers nobody until it is started again. It keeps its storage. */
+  /** Makes a replica stop serving requests until you call `start`. Its storage is preserved. */
   stop(replica: string): Promise<void>;
   start(replica: string): Promise<void>;
-  /** Ends the pool and the cluster. It may be called again. */
+  /** Shuts down the pool and the cluster. Safe to call more than once. */
   close(): Promise<void>;
 }
 
@@ -73,7 +79,7 @@ async function until<Value>(
   logs: readonly string[],
   look: () => Promise<Value | false | null | undefined>,
 ): Promise<Value> {
-  // The waiting time is counted, because the test may have replaced the clock.
+  // Count iterations instead of reading the clock, which the test may have mocked.
   for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
     const value = await look();
     if (value) return value;
@@ -83,14 +89,14 @@ async function until<Value>(
 }
 
 async function leaderOf(client: Client): Promise<string | undefined> {
-  // A read wakes an idle cluster, and succeeds only when a majority confirms a leader.
+  // A read wakes an idle cluster, and only succeeds once a quorum has confirmed the leader.
   await client.tasks.list({ limit: 1 });
   const { leader } = await client.cluster.get();
   const status = leader ? await client.status(leader, { retry_for_ms: 0 }).catch(() => undefined) : undefined;
   return status?.is_leader ? status.node_id : undefined;
 }
 
-/** Returns the function that ends the pool. The pool also ends when this process is killed. */
+/** Starts a pool, and returns a function that stops it. The pool also exits if this process is killed. */
 async function startPool(variables: Variables, logs: string[]): Promise<() => Promise<void>> {
   const pool = startGuarded({
     command: process.execPath,
@@ -126,10 +132,13 @@ async function startPool(variables: Variables, logs: string[]): Promise<() => Pr
   return pool.end;
 }
 
-/** Resolves when the cluster accepts writes. Each cluster has its own port and state, so several can run at once. */
+/**
+ * Starts a cluster, and resolves once it accepts writes. Each cluster has its own port and state, so you can
+ * run several concurrently.
+ */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   const { pool = false, token } = options;
-  // Parsing the variables here names a wrong one at once.
+  // Validate the settings up front, so that a mistake fails immediately with a clear error.
   parseConfiguration({ ...TEST_VARIABLES, ...options.variables });
   bundle ??= loadBundle();
   const { url, names, logs, directory, stop } = await startRuntime(await bundle, options);

@@ -1,4 +1,7 @@
-/** The Worker on real workerd through miniflare: router and replicas in one process, SQLite on disk, a loopback port. */
+/**
+ * Runs the Worker in workerd through Miniflare. The router and replicas share one process, store their SQLite
+ * databases on disk, and listen on a loopback port.
+ */
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -8,17 +11,17 @@ import type { WorkerBundle } from "./bundle.ts";
 
 export interface RuntimeOptions {
   readonly variables?: Readonly<Record<string, string>>;
-  /** Where state is kept; a fresh directory, removed at the end, if absent. */
+  /** Where to store state. Defaults to a temporary directory that `stop` deletes. */
   readonly directory?: string;
 }
 
 export interface Runtime {
-  /** A restart replaces both the instance and its address. */
+  /** The current Miniflare instance. Both this and `url` change on restart. */
   readonly miniflare: Miniflare;
   readonly url: string;
   readonly directory: string;
   readonly variables: Readonly<Record<string, string>>;
-  /** The configured replicas, `coordinator-1` and on. */
+  /** The names of the configured replicas, starting with `coordinator-1`. */
   readonly names: readonly string[];
   /** Every line that the Worker logged, oldest first. */
   readonly logs: string[];
@@ -33,7 +36,12 @@ export const TEST_VARIABLES = {
   MACHINE_FAULT_WAIT_MS: "0",
 } as const;
 
-/** @param direct whether `url` leads past miniflare's proxy, which costs as much as most requests */
+/**
+ * Starts the Worker, and resolves once it is listening.
+ *
+ * @param direct Whether `url` should bypass Miniflare's proxy, whose overhead is as large as the cost of most
+ *   requests.
+ */
 export async function startRuntime(
   { code, wasm }: WorkerBundle,
   options: RuntimeOptions,
@@ -56,7 +64,7 @@ export async function startRuntime(
       host: "127.0.0.1",
       port: 0,
       resourcePersistencePath: resolve(directory),
-      // Otherwise miniflare asks Cloudflare for an example of request metadata.
+      // Keep Miniflare from downloading sample request metadata from Cloudflare.
       cf: false,
       log: new Log(LogLevel.NONE),
       logRequests: false,

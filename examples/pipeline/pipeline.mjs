@@ -6,7 +6,8 @@ const { TROIKA_URL: url = "http://localhost:8080", TROIKA_TOKEN: token } = proce
 const client = createClient({ url, token });
 const upload = (path) => client.files.upload(fileURLToPath(new URL(path, import.meta.url)));
 
-// An operator does this once. The files and the key are those of the built-in circuit preimage.
+// Register the circuits, reusing the files and key of the built-in `preimage` circuit. An operator only needs
+// to do this once.
 const wasm = await upload("../../worker-sim/circuits/preimage/preimage.wasm");
 const zkey = await upload("../../worker-sim/circuits/preimage/preimage.zkey");
 const { verifying_key } = await client.circuits.get("preimage");
@@ -18,7 +19,8 @@ await client.circuits.put("pipeline-proof", {
   artifacts: { wasm, zkey },
 });
 
-// Public signals are inline, and secrets are in a file. The witness goes from pool to pool, and never to this program.
+// Public signals are sent inline, and private inputs as a file. The witness passes from one pool to the other
+// without this program downloading it.
 const input = { context: "42" };
 const first = await client.tasks.submit("pipeline-witness", {
   input,
@@ -34,6 +36,6 @@ const witness = await client.tasks.get(first.task_id);
 console.log(`witness by ${witness.worker_id}: ${witness.proof.bytes} bytes, not verified`);
 console.log(`proof by ${proof.worker_id}: digest ${proof.public_inputs[0]}, verified`);
 
-// A witness contains every secret.
+// Delete the witness, because it contains all the private inputs.
 await client.tasks.delete(first.task_id);
 console.log("the task of the witness is deleted");

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The command line of rapidsnark's prover. The proof is made by a cluster.
+// A drop-in replacement for rapidsnark's `prover` command that generates the proof on a cluster.
 import { writeFileSync } from "node:fs";
 import { groth16 } from "troika/snarkjs";
 

@@ -1,4 +1,6 @@
-/** A Worker that takes orders for proofs, and a Workflow that waits for each proof, even for hours. */
+/**
+ * A Worker that accepts orders for proofs, and a Workflow that waits for each proof, even if it takes hours.
+ */
 import { WorkflowEntrypoint, type WorkflowEvent, type WorkflowStep } from "cloudflare:workers";
 import { NonRetryableError } from "cloudflare:workflows";
 import { ClientError, createClient } from "troika/client";
@@ -9,7 +11,7 @@ interface Order {
 
 interface Env {
   readonly TROIKA: Fetcher;
-  /** A secret with a submitter's token. A local cluster needs none. */
+  /** A Worker secret containing a submitter token. Not needed for a local cluster. */
   readonly TROIKA_TOKEN: string;
   readonly ORDERS: Workflow<Order>;
 }
@@ -22,14 +24,14 @@ const THROUGH_OUTAGES = { retries: { limit: 1_440, delay: "1 minute", backoff: "
 const tasksOf = (env: Env) => createClient({ binding: env.TROIKA, token: env.TROIKA_TOKEN }).tasks;
 
 function failStep(error: unknown): never {
-  // Only a deleted task is final. Even a refused token can be replaced while the proof goes on.
+  // Give up only if the task was deleted. Even a rejected token can be replaced while the task keeps running.
   const isFinal = error instanceof ClientError && error.code === "task-not-found";
   throw isFinal ? new NonRetryableError(error.message) : error;
 }
 
 export class AwaitProof extends WorkflowEntrypoint<Env, Order> {
   override async run({ payload: { task_id } }: WorkflowEvent<Order>, step: WorkflowStep) {
-    // A step has ten minutes by default. So each sends one request, and the Workflow sleeps between them.
+    // Steps time out after ten minutes by default, so we poll once per step and sleep in between.
     for (let round = 1; ; round++) {
       const task = await step.do(`wait ${round}`, THROUGH_OUTAGES, () =>
         tasksOf(this.env).get(task_id, { wait: 5, retry_for_ms: 0 }).catch(failStep),
@@ -43,14 +45,17 @@ export class AwaitProof extends WorkflowEntrypoint<Env, Order> {
   }
 }
 
-/** A caller that gets no 202 repeats its request, and the cluster then finds the task that it already has. */
+/**
+ * Submits the task and starts its Workflow. Callers can safely retry if they don't receive a 202, because the
+ * cluster deduplicates identical tasks.
+ */
 async function createOrder(request: Request, env: Env): Promise<Response> {
   const input = await request.json().catch(() => undefined);
   if (input === undefined) return Response.json({ error: "the body must be JSON" }, { status: 400 });
   try {
     const deadline = new Date(Date.now() + DEADLINE_MS).toISOString();
     const { task_id } = await tasksOf(env).submit("preimage", { input, deadline });
-    // Cloudflare stores a Workflow's parameters, so the Workflow gets the task's id and not the secret input.
+    // Cloudflare stores a Workflow's parameters, so pass only the task's ID and not the private input.
     const { id } = await env.ORDERS.create({ params: { task_id } });
     return Response.json({ id, task_id }, { status: 202 });
   } catch (error) {

@@ -25,7 +25,10 @@ afterAll(async () => {
 
 const post = (body: string) => worker.fetch("/proofs", { method: "POST", body });
 
-/** Orders a proof that no pool begins until the circuit is resumed. Its Workflow skips all pauses, and begins with ten failures. */
+/**
+ * Pauses the circuit and orders a proof, so that the task stays pending. Its Workflow skips all delays, and
+ * its first step fails ten times.
+ */
 async function pausedOrder(preimage: readonly string[]) {
   await cluster.client.circuits.pause("preimage");
   const workflows = await worker.getWorker().introspectWorkflow("ORDERS");

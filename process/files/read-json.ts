@@ -14,12 +14,20 @@ function read<Content>(file: string, decode: (bytes: Uint8Array) => Content): Co
   }
 }
 
-/** @throws {Problem} if the file cannot be read */
+/**
+ * Reads a UTF-8 or UTF-16 text file.
+ *
+ * @throws {Problem} If the file can't be read.
+ */
 export function readText(file: string): string {
   return read(file, decodeText);
 }
 
-/** @throws {Problem} if the file cannot be read or is not JSON */
+/**
+ * Reads and parses a JSON file.
+ *
+ * @throws {Problem} If the file can't be read or isn't valid JSON.
+ */
 export function readJson(file: string) {
   return read(file, parseJson);
 }

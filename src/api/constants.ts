@@ -1,4 +1,7 @@
-/** What clients need at run time. This file imports no schemas, so that a bundle of the client contains none. */
+/**
+ * Constants that clients need at runtime. This file must not import any schemas, so that they stay out of
+ * client bundles.
+ */
 import { type EndedStatus, TASK_STATUSES } from "../state-machine/task-status.ts";
 
 /** Maximum duration of a long poll. */
@@ -9,12 +12,15 @@ export const WAITED_TASKS_MAX = 5_000;
 
 export const FILE_BYTES_MAX = 64_000_000_000;
 
-/** The `cursor` with which a bulk action in parts begins. */
+/** The `cursor` to pass in the first request of a paginated bulk action. */
 export const FIRST_CURSOR = "start";
 
 export const taskStatuses = TASK_STATUSES;
 
-/** Final statuses. Only a retry changes them. The compiler compares them with the table, which the client then need not bundle. */
+/**
+ * The terminal statuses, which only a retry can change. `satisfies` keeps them in sync with the state
+ * machine's status table, without adding that table to client bundles.
+ */
 export const endedStatuses: ReadonlySet<string> = new Set(
   Object.keys({ completed: true, failed: true, cancelled: true, expired: true } satisfies Record<
     EndedStatus,
@@ -22,12 +28,17 @@ export const endedStatuses: ReadonlySet<string> = new Set(
   >),
 );
 
-/** More time for a request that verifies a proof: several times what a public signal costs on the slowest curve. */
+/**
+ * How much each public signal adds to the timeout of a request that verifies a proof. This is several times
+ * the cost on the slowest curve.
+ */
 export const MS_PER_SIGNAL = 5;
-/** More time for a request that checks a verifying key, which can have thousands of points. */
+/**
+ * The maximum extra timeout for a request that validates a verifying key, which can have thousands of points.
+ */
 export const KEY_CHECK_MS_MAX = 30_000;
 
-/** This header of an event stream has the time between its heartbeats. */
+/** The response header in which an event stream reports its heartbeat interval. */
 export const HEARTBEAT_HEADER = "x-heartbeat-ms";
 
 /** The number of hexadecimal digits in the fingerprint of a witness calculator. */

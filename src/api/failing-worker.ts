@@ -1,12 +1,18 @@
-/** What the command line and the dashboard say about a worker that seems broken. */
+/** Messages that the CLI and the dashboard show for a worker that appears to be broken. */
 import { FAILING_FROM } from "../state-machine/records.ts";
 import { headline } from "./headline.ts";
 import type { WorkerView } from "./workers.ts";
 
-/** A pool reports this code only after it has ruled out its own machine. */
+/**
+ * Whether the error blames the circuit's files. A pool only reports this code after ruling out a problem with
+ * its own machine.
+ */
 const isMismatch = (error = ""): boolean => error.startsWith("wasm-mismatch:");
 
-/** Whether the worker's state is shown as failing. A single fault of its machine is only explained below it. */
+/**
+ * Whether to display the worker's state as failing. A single machine fault isn't enough, and only produces a
+ * note below the state.
+ */
 export function isFlagged({ failing, state }: Pick<WorkerView, "failing" | "state">): boolean {
   return state !== "dead" && (failing?.failures ?? 0) >= FAILING_FROM && !isMismatch(failing?.error);
 }
@@ -22,7 +28,7 @@ export function failingText({ failures, final_errors, error }: NonNullable<Worke
   return `${attempts} failed. ${effect}${last}`;
 }
 
-/** Stands where the time left would. */
+/** Returns the text to show instead of the estimated time remaining while tasks wait for a broken worker. */
 export function repairText({ error }: { readonly error?: string | undefined }): string {
   return error ? `waiting for a worker to be fixed: ${headline(error)}` : "waiting for a worker to be fixed";
 }

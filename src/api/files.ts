@@ -6,7 +6,10 @@ import { NAMED_TASKS_MAX, type NamedFiles } from "../state-machine/file-records.
 import { FILE_BYTES_MAX } from "./constants.ts";
 import { consistencyParameter, limitParameter, listOf } from "./fields.ts";
 
-/** The URLs of a task's files are part of its record, which is in memory while it is leased. */
+/**
+ * Limits the total length of a task's file URLs. They are part of its record, which stays in memory while the
+ * task is leased.
+ */
 const URL_CHARACTERS_MAX = 8_192;
 
 export const fileId = z.uuid();
@@ -79,7 +82,10 @@ export const fileRelease = z.object({
     ),
 });
 
-/** The files that a submission names. The router adds hash and size to those that have only an id. */
+/**
+ * The files that a submission refers to. For those specified only by ID, the router fills in the hash and
+ * size.
+ */
 export const submittedFiles = namedFiles
   .refine(
     (files) => Object.values(files).reduce((sum, { url = "" }) => sum + url.length, 0) <= URL_CHARACTERS_MAX,
@@ -103,13 +109,13 @@ export const submittedFiles = namedFiles
 
 const extension = { extension: fileExtension.optional() };
 
-/** The files that a lease gives to its worker. */
+/** A task's files, as sent to the worker in a lease. */
 export const offeredFiles = z.record(
   z.string(),
   z.union([storedFile.extend(extension), z.object({ url: z.string(), ...content, ...extension })]),
 );
 
-/** The files that a task shows to clients. */
+/** A task's files, as shown to clients. */
 export const shownFiles = z
   .record(z.string(), storedFile.extend(extension).partial({ file_id: true, sha256: true }))
   .describe(

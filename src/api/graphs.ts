@@ -1,4 +1,4 @@
-/** Schemas for tasks that wait for others. */
+/** Schemas for pipelines, in which tasks depend on other tasks. */
 import * as z from "zod";
 import { byFileName } from "../proofs/systems/fields.ts";
 import { PARENTS_MAX, type Parents, PIPELINE_TASKS_MAX } from "../state-machine/graph-records.ts";

@@ -1,4 +1,4 @@
-/** Schemas for the history of the cluster's work: columns by time, as plots take them. */
+/** Schemas for the cluster's activity history. Each time series is an array, ready for plotting. */
 import * as z from "zod";
 import type * as shown from "../state-machine/views.ts";
 import { consistencyParameter, instant, type SchemasOf } from "./fields.ts";

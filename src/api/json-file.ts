@@ -1,7 +1,13 @@
-/** JSON as people save it. Windows tools add a byte order mark or write UTF-16, and some provers pad their files with NUL. */
+/**
+ * Parses JSON files as they occur in practice. Windows tools add a byte order mark or write UTF-16, and some
+ * provers pad their output with NUL bytes.
+ */
 import { withExactNumbers } from "../proofs/exact-numbers.ts";
 
-/** JSON begins with an ASCII character, so a zero byte shows UTF-16 without a byte order mark too. */
+/**
+ * Detects a file's encoding. JSON starts with an ASCII character, so a zero byte indicates UTF-16 even
+ * without a byte order mark.
+ */
 export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";
@@ -11,7 +17,11 @@ export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | 
 const STRICT = { fatal: true, ignoreBOM: false };
 const utf8 = new TextDecoder("utf-8", STRICT);
 
-/** @throws {SyntaxError} if the bytes are neither UTF-8 nor UTF-16 */
+/**
+ * Decodes text, detecting its encoding.
+ *
+ * @throws {SyntaxError} If the bytes are neither UTF-8 nor UTF-16.
+ */
 export function decodeText(bytes: Uint8Array): string {
   try {
     const encoding = encodingOf(bytes);
@@ -22,12 +32,15 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** Parses the content of a JSON file. @throws {SyntaxError} */
+/** Parses the contents of a JSON file. Throws a `SyntaxError` if they are invalid. */
 export function parseJson(source: Uint8Array | string): ReturnType<typeof JSON.parse> {
   return parseJsonText(jsonTextOf(source));
 }
 
-/** Parses a task's input. A number that a double would change becomes an `ExactNumber`. @throws {SyntaxError} */
+/**
+ * Parses a task's input like `parseJson`, but returns an `ExactNumber` for any number that would lose
+ * precision as a double.
+ */
 export function parseExactJson(source: Uint8Array | string): ReturnType<typeof JSON.parse> {
   const text = jsonTextOf(source);
   return withExactNumbers({ value: parseJsonText(text), text });
@@ -40,11 +53,14 @@ function jsonTextOf(source: Uint8Array | string): string {
   return text.slice(0, end);
 }
 
-/** Matches each string, and each place where a value must begin and does not. There the group has NaN, Infinity or nothing. */
+/**
+ * Matches either a string, so that we can skip it, or a position where a value is expected but missing. In
+ * the second case, the group captures NaN, Infinity or an empty string.
+ */
 const STRING_OR_GAP =
   /"[^"\\]*(?:\\.[^"\\]*)*"?|(?:^|[:,]|\[(?!\s*\]))[ \t\r\n]*(?=(NaN|-?Infinity|(?![ \t\r\n"[{\d-]|true|false|null)))/g;
 
-/** The error of `JSON.parse` has no position for an unexpected character. */
+/** Locates an unexpected character, since `JSON.parse` doesn't report its position. */
 function unexpectedIn(text: string): { readonly word: string; readonly place: string } {
   for (const { 0: before, 1: word, index } of text.matchAll(STRING_OR_GAP)) {
     if (word === undefined) continue;
@@ -56,7 +72,9 @@ function unexpectedIn(text: string): { readonly word: string; readonly place: st
   return { word: "", place: "" };
 }
 
-/** @throws {SyntaxError} that quotes nothing of the text, unlike that of `JSON.parse`: inputs and tokens are secret. */
+/**
+ * Like `JSON.parse`, but its `SyntaxError` never quotes the text, which may contain private inputs or tokens.
+ */
 export function parseJsonText(text: string): ReturnType<typeof JSON.parse> {
   try {
     return JSON.parse(text);

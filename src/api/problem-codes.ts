@@ -1,4 +1,7 @@
-/** The codes of problems. They stand apart from their statuses and titles in `problem.ts`, which a client need not download. */
+/**
+ * The API's error codes. Their HTTP statuses and titles are in `problem.ts`, so that clients don't have to
+ * bundle those.
+ */
 export const problemCodes = [
   "invalid-request",
   "unauthorized",

@@ -1,4 +1,7 @@
-/** An outage of the file store affects only tasks with files. It is also listed in `refusals`, so that the checks of older clients fail. */
+/**
+ * The fields that report why a cluster is rejecting tasks. A file store outage only affects tasks with files,
+ * but it is also listed in `refusals` so that older clients' health checks notice it.
+ */
 import type { Overview } from "./overview.ts";
 
 type Status = Pick<Overview, "refusals" | "file_store_error">;

@@ -1,4 +1,4 @@
-/** Renders records for API responses. The views of the state machine have no secret fields. */
+/** Converts the state machine's views into API responses. The views already exclude secret fields. */
 
 import type { z } from "zod";
 import type * as shown from "../state-machine/views.ts";
@@ -8,7 +8,7 @@ import { validText } from "./valid-text.ts";
 import { renderWaiting } from "./waiting.ts";
 import { type WorkerView, workerView } from "./workers.ts";
 
-/** RFC 3339, UTC, with milliseconds. */
+/** Formats Unix milliseconds as an RFC 3339 timestamp in UTC. */
 export function renderTime(instant: number): string {
   return new Date(instant).toISOString();
 }
@@ -121,7 +121,10 @@ export function renderStanding(operation: {
   return { operation_id, state, replicated: state !== "PENDING", committed, log_index, term };
 }
 
-/** Returns JSON text, because the payload must stay exactly as the client sent it. */
+/**
+ * Renders an operation as JSON text instead of an object, to preserve the payload exactly as the client sent
+ * it.
+ */
 export function renderOperation(operation: shown.OperationView): string {
   const { time, payload } = operation;
   const failed = operation.state === "FAILED";

@@ -1,4 +1,4 @@
-/** How to rerun a failed task on your own machine, as the CLI and the dashboard suggest it. */
+/** Builds the command that the CLI and the dashboard suggest for rerunning a failed task locally. */
 import { isProvedByPool } from "../proofs/systems/catalog.ts";
 import type { CircuitView } from "./circuits.ts";
 import type { TaskView } from "./tasks.ts";

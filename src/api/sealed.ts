@@ -1,7 +1,7 @@
-/** Schemas for sealed tasks, whose secret inputs the cluster cannot read. */
+/** Schemas for sealed tasks, whose private inputs are encrypted so that the cluster can't read them. */
 import * as z from "zod";
 
-/** The largest number of keys that a worker can announce. */
+/** The maximum number of recipient keys that a worker can register. */
 export const RECIPIENTS_MAX = 16;
 
 export const recipient = z.string().regex(/^age1[02-9ac-hj-np-z]{58}$/, {
@@ -25,11 +25,17 @@ export const sealed = z
   .meta({ id: "Sealed" });
 export type Sealed = z.output<typeof sealed>;
 
-/** What a sealed task stores as its input, so that the envelope is counted, kept and erased like any other input. */
+/**
+ * The stored input of a sealed task. Because the envelope is part of the input, the usual size accounting,
+ * retention and erasure apply to it.
+ */
 export interface SealedInput {
-  /** A router of an older version hands out the whole object as the input, so a pool recognises a sealed task by this field's name. */
+  /**
+   * The encrypted input. Older routers pass this entire object to the worker as the task's input, so pools
+   * use the field's name to recognize a sealed task.
+   */
   readonly troika_envelope: string;
-  /** The public inputs, in the form in which any input is stored. */
+  /** The public inputs, stored in the same format as an ordinary task's input. */
   readonly input: unknown;
   readonly expect?: unknown;
 }

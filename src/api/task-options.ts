@@ -1,15 +1,22 @@
 /**
- * Every field of a task's request, with what router, client, command line and dashboard must know about it. The table imports nothing,
- * so that client and dashboard stay small. `router/compute/submitted-task.ts` has the compiler compare it with the schemas.
+ * Lists every field of a task submission, and how the router, client, CLI and dashboard should treat it. This
+ * file has no imports, to keep the client and dashboard bundles small. `router/compute/submitted-task.ts`
+ * checks at compile time that the table matches the schemas.
  */
 
-/** Every trait is required, so a new option gets no behaviour by default. */
+/** How an option is handled. All fields are required, so that adding an option forces a decision on each. */
 export interface OptionFacts {
-  /** Requests that differ in it are different tasks, so a misspelling is refused. Other options only schedule or label a task. */
+  /**
+   * Whether the option affects the result, as opposed to only scheduling or labeling the task. If so,
+   * requests with different values are different tasks, and a misspelled option name is rejected.
+   */
   readonly decides_result: boolean;
-  /** `seal()` sends it as it is. Any other field could be a secret in the wrong place. */
+  /** Whether `seal()` passes the option through unencrypted. Any other field could be a misplaced secret. */
   readonly clear: boolean;
-  /** A released cluster would ignore it and prove another task, so the client sends it to a path that ends with `/strict`. */
+  /**
+   * Whether older clusters would ignore the option and prove the wrong thing. If so, the client submits the
+   * task to a path ending in `/strict`.
+   */
   readonly needs_strict: boolean;
 }
 
@@ -33,7 +40,7 @@ export const TASK_OPTIONS = {
 
 export type OptionName = keyof typeof TASK_OPTIONS;
 
-/** The options whose trait has this value. */
+/** The names of the options for which `Trait` is `Value`. */
 export type OptionWith<Trait extends keyof OptionFacts, Value extends boolean = true> = {
   [Name in OptionName]: (typeof TASK_OPTIONS)[Name][Trait] extends Value ? Name : never;
 }[OptionName];

@@ -1,6 +1,7 @@
 /**
- * Prepares a request body for its schema. Rust writes `None` as `null`, and Go an empty list or map too, so `null` means absent where
- * a field is optional, and empty where a list may be. Values that the schema leaves open, such as a task's input, are not touched.
+ * Normalizes nulls in a request body before validation. Rust serializes `None` as `null`, and Go does the
+ * same for nil slices and maps. So we drop a null optional field, and turn a null list into an empty one if
+ * the schema allows that. Free-form values, such as a task's input, are left alone.
  */
 import type { z } from "zod";
 
@@ -9,7 +10,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const defOf = (schema: Schema) => (schema as z.core.$ZodTypes)._zod.def;
 
-/** The schema that sees the value as it was sent. */
+/** Strips wrappers such as `optional` and `pipe`, and returns the schema that validates the raw value. */
 export function unwrapped(schema: Schema): Schema {
   const def = defOf(schema);
   if (def.type === "pipe") return unwrapped(defOf(def.in).type === "transform" ? def.out : def.in);
@@ -18,7 +19,7 @@ export function unwrapped(schema: Schema): Schema {
 
 const accepts = (schema: Schema, value: unknown): boolean => (schema as z.ZodType).safeParse(value).success;
 
-/** Returns `value` without the nulls that mean absent. The original is not changed. */
+/** Returns `value` with its nulls normalized, without modifying the original. */
 export function tidied(value: unknown, schema: Schema): unknown {
   if (typeof value !== "object" || value === null) return value;
   const def = defOf(unwrapped(schema));
@@ -59,7 +60,9 @@ function tidiedFields(given: Fields, shape: z.core.$ZodShape): Fields {
   return fields;
 }
 
-/** Only a union with a discriminator says which of its options is meant. */
+/**
+ * Returns the member of a union that `fields` is meant to match. We can only tell for discriminated unions.
+ */
 function chosenOption(fields: Fields, union: z.core.$ZodUnionDef): Schema | undefined {
   const { discriminator } = union as Partial<z.core.$ZodDiscriminatedUnionDef>;
   if (discriminator === undefined) return undefined;

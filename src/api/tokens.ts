@@ -16,7 +16,10 @@ export const tokenCircuits = z
   .max(PATTERNS_MAX)
   .readonly();
 
-/** A misspelt field could widen the token's rights, so unknown fields are refused. */
+/**
+ * A request to create or rotate a token. Unknown fields are rejected, because ignoring a misspelled one could
+ * grant too much access.
+ */
 export const tokenRequest = z.strictObject({
   sha256: tokenHash.describe(
     "The SHA-256 of the secret's text. Generate the secret from 32 random bytes, for example as hex digits, and never send the secret itself to this route.",

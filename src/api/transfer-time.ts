@@ -1,9 +1,15 @@
-/** A text below this length is sent in about one round trip, also over a thin line. */
+/** A body shorter than this is sent in about one round trip, even over a slow link. */
 const STEP_CHARACTERS = 32_000;
-/** 400 kbit/s: a line of 1 Mbit/s that a leader shares among two followers. */
+/**
+ * The time to send `STEP_CHARACTERS` at 400 kbit/s, which assumes that a leader shares a 1 Mbit/s link
+ * between two followers.
+ */
 const STEP_MS = 640;
 
-/** How long a JSON text of this length may take on a thin line, in addition to a call's usual timeout. Zero for a short text. */
+/**
+ * Returns how much to add to a request's timeout so that a JSON body of this length can cross a slow link.
+ * Returns zero for small bodies.
+ */
 export function transferMs(characters: number): number {
   return Math.floor(characters / STEP_CHARACTERS) * STEP_MS;
 }

@@ -1,6 +1,7 @@
 /**
- * Replaces NUL and lone surrogates with U+FFFD. JSON can carry both, but PostgreSQL refuses the first, and Python, Rust and Go cannot
- * keep the second. Use it only on text for people: records, inputs and results stay exact.
+ * Replaces NUL and lone surrogates with U+FFFD. JSON allows both, but PostgreSQL rejects NUL, and Python,
+ * Rust and Go can't round-trip lone surrogates. Use this only for display text: records, inputs and results
+ * must be preserved exactly.
  */
 export function validText(text: string): string {
   return text.toWellFormed().replaceAll("\0", "\ufffd");

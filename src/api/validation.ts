@@ -1,11 +1,14 @@
-/** Validates requests, and turns the errors of zod into sentences that name the field. */
+/** Validates requests, and turns zod's errors into readable messages that identify the invalid field. */
 import type { z } from "zod";
 import { type FieldError, type Problem, problem, type Result } from "./problem.ts";
 import { tidied, unwrapped } from "./tidy.ts";
 
 const ERRORS_SHOWN_MAX = 20;
 
-/** The validated value: its name in error messages, and its JSON pointer if it is part of a JSON document. */
+/**
+ * Identifies the value being validated: its name in error messages, and its JSON pointer if it is part of a
+ * JSON document.
+ */
 interface Subject {
   readonly name: string;
   readonly pointer?: string;
@@ -23,7 +26,7 @@ export function header(name: string): Subject {
 
 type Issue = z.core.$ZodIssue;
 
-/** Writes a path like `leases[3].lease_id`. */
+/** Formats a path, for example as `leases[3].lease_id`. */
 export function fieldName(path: readonly PropertyKey[]): string {
   return path
     .map((step, i) => (typeof step === "number" ? `[${step}]` : `${i === 0 ? "" : "."}${String(step)}`))
@@ -106,7 +109,10 @@ function defaultMessage(issue: z.core.$ZodRawIssue): string {
 /** Parse options that replace zod's messages. A schema's own message takes precedence. */
 export const DEFAULT_MESSAGES: z.core.ParseContext<Issue> = { error: defaultMessage, reportInput: true };
 
-/** Every message is written to follow the name of its field, as in "must be a string". */
+/**
+ * Prefixes an issue's message with the field's name. All messages are worded to fit, as in "must be a
+ * string".
+ */
 function sentence(issue: Issue, of: Subject): string {
   const isMissing = issue.code !== "custom" && issue.input === undefined;
   return `${fieldName(issue.path) || of.name} ${isMissing ? "is missing: it " : ""}${issue.message}`;
@@ -130,7 +136,10 @@ const TOO_MUCH: FieldError = {
   detail: "the body is nested too deeply or has too many invalid fields; send a smaller or simpler one",
 };
 
-/** The outline of a value: an object has its required fields, or else its first one. */
+/**
+ * Sketches the expected JSON for an error message. Objects show their required fields, or their first field
+ * if none is required.
+ */
 function outline(schema: z.core.$ZodType): string {
   const { def } = (unwrapped(schema) as z.core.$ZodTypes)._zod;
   if (def.type === "record") return `{"NAME": ${outline(def.valueType)}}`;
@@ -141,7 +150,7 @@ function outline(schema: z.core.$ZodType): string {
   return `{${shown.map(([name, field]) => `"${name}": ${outline(field)}`).join(", ")}}`;
 }
 
-/** Returns undefined if zod exceeds the stack, because of deep nesting or many errors. */
+/** Like `safeParse`, but returns undefined if deep nesting or a huge number of errors overflows the stack. */
 function tryParse<Schema extends z.ZodType>(schema: Schema, value: unknown) {
   try {
     return schema.safeParse(value, DEFAULT_MESSAGES);
@@ -151,7 +160,7 @@ function tryParse<Schema extends z.ZodType>(schema: Schema, value: unknown) {
   }
 }
 
-/** Returns the output of the schema, or a 400 that names each invalid field. */
+/** Returns the parsed value, or a 400 error that lists the invalid fields. */
 export function validate<Schema extends z.ZodType>(
   schema: Schema,
   value: unknown,
@@ -164,7 +173,7 @@ export function validate<Schema extends z.ZodType>(
   return { ok: false, problem: of.pointer === undefined ? wrong : { ...wrong, ...(errors && { errors }) } };
 }
 
-/** Validates JSON that another program wrote, in which `null` means absent. */
+/** Validates a JSON body, treating `null` in an optional field as if the field were omitted. */
 export function validateBody<Schema extends z.ZodType>(
   schema: Schema,
   value: unknown,
@@ -175,7 +184,7 @@ export function validateBody<Schema extends z.ZodType>(
 /** Maps the names of fields to functions that replace an invalid value. A function that returns undefined drops the field. */
 export type Repairs = Readonly<Record<string, (invalid: unknown) => unknown>>;
 
-/** Replaces the invalid values that `repairs` knows, in place, and returns a warning for each. */
+/** Applies `repairs` to the invalid fields of `body` in place, and returns a warning for each repair. */
 export function repairFields(schema: z.ZodType, body: unknown, repairs: Repairs): readonly string[] {
   const issues = tryParse(schema, tidied(body, schema))?.error?.issues ?? [];
   return issues.flatMap((issue) => {

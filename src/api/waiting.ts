@@ -1,4 +1,7 @@
-/** What an open task waits for, as a code and as a sentence. The command line and the dashboard print the sentence. */
+/**
+ * Explains why a task hasn't finished, both as a code and as a message that the CLI and the dashboard
+ * display.
+ */
 import * as z from "zod";
 import { factsOf } from "../proofs/systems/catalog.ts";
 import { type TaskSummary, WAITS, type Wait } from "../state-machine/views.ts";
@@ -80,7 +83,7 @@ function faultSentence({ worker_id, cause, excused }: NonNullable<Wait["fault"]>
     : `The last attempt failed on ${worker_id} because of ${FAULTS[cause]}, so it doesn't count toward max_attempts.`;
 }
 
-/** A task that waits for one of these may be doing so because its last attempt failed. */
+/** The reasons for waiting that can result from a failed attempt. */
 const AFTER_FAILURE: readonly Wait["for"][] = ["retry", "other-worker", "paused-worker", "turn"];
 
 function failureSentences(

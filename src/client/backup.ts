@@ -1,4 +1,4 @@
-/** Exports the data of a cluster and imports it, line by line, so that its size does not matter. */
+/** Exports and imports a cluster's data as a stream of lines, so that it never has to fit in memory. */
 import type { Imported } from "../api/exports.ts";
 import { ofType } from "./answers.ts";
 import type { Channel } from "./channel.ts";
@@ -6,12 +6,12 @@ import type { ClusterCalls, ReadOptions } from "./client.ts";
 import { ClientError, reasonOf } from "./errors.ts";
 import { bodyOf, json, linesOf, query } from "./paths.ts";
 
-/** Limits of one request, which is repeated as a whole. */
+/** Limits for a single import request, which has to be resent in full if it fails. */
 const PART_LINES = 1_024;
 const PART_CHARACTERS = 2_000_000;
 const PART_MS = 30_000;
 
-/** Resolves when the cluster has begun to send the export of `resource`. */
+/** Requests an export of `resource`, and resolves to its lines as soon as the response starts. */
 export async function exportedLines(
   channel: Channel,
   resource: string,

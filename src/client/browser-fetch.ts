@@ -1,4 +1,7 @@
-/** Bundlers for browsers take this file in place of `node-fetch.ts` (`browser` in package.json), so a page downloads none of that. */
+/**
+ * Browser stubs for `node-fetch.ts`. The `browser` field in package.json makes bundlers use this file
+ * instead, which keeps Node-specific code out of web pages.
+ */
 import type * as OfNode from "./node-fetch.ts";
 
 export const nodeOptions: typeof OfNode.nodeOptions = () => ({});

@@ -1,11 +1,16 @@
-/** Turns the text of `proof?file=calldata` into values. The text is that of snarkjs, and so is not JSON. */
+/** Parses the response of `proof?file=calldata`, which uses snarkjs's format and isn't valid JSON. */
 
-/** A `uint256` is a bigint. `bytes` and `bytes32` are hexadecimal. */
+/**
+ * An argument for a verifier contract. A `uint256` is a bigint, while `bytes` and `bytes32` are hex strings.
+ */
 export type ContractArgument = bigint | `0x${string}` | readonly ContractArgument[];
 
 const WORD = "0x[0-9a-f]{64}";
 const LIST = `\\[(?:${WORD}(?:,${WORD})*)?\\]`;
-/** The proof is Groth16's three points, one list, or gnark's bytes. The public signals follow, for PLONK without a comma. */
+/**
+ * Captures the proof and the public signals. The proof is three Groth16 points, a flat list, or gnark's byte
+ * string. For PLONK, there is no comma between the two parts.
+ */
 const CALLDATA = new RegExp(
   `^(${LIST},\\[${LIST},${LIST}\\],${LIST}|${LIST}|0x(?:[0-9a-f]{64})+),?(${LIST})$`,
 );
@@ -19,6 +24,7 @@ function parse(list: string, asBytes: boolean): ContractArgument[] {
 export function parseCalldata(text: string): readonly ContractArgument[] | undefined {
   const [, proof, signals] = CALLDATA.exec(text.replace(/["\s]/g, "")) ?? [];
   if (proof === undefined || signals === undefined) return undefined;
-  // Only a proof of numbers is a list with quotes. FFLONK's contract takes `bytes32[24]`.
+  // The proof consists of numbers only if it is a list of quoted values. Otherwise, keep it as hex: FFLONK's
+  // contract, for example, takes `bytes32[24]`.
   return [...parse(proof, !text.startsWith('["')), ...parse(signals, false)];
 }

@@ -1,6 +1,8 @@
 /**
- * `seal` does not know the circuit, so a name in `public` can cover a secret field. The client therefore compares the clear input with
- * the circuit before it sends the task. What the cluster says about the circuit can only stop a submission.
+ * Keeps sealed tasks from leaking private inputs. `seal` doesn't know the circuit, so a name in `public`
+ * could accidentally include a private field. Before submitting, the client checks the unencrypted input
+ * against the circuit's public signals. The cluster's description of the circuit can only block a submission,
+ * and never causes more to be revealed.
  */
 import type { PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { ClientError } from "./errors.ts";
@@ -10,7 +12,10 @@ interface Known {
   readonly is_noir: boolean;
 }
 
-/** `seal` brings the check, so that the client stays small. The key is the field `sealed` of the body, which copies of it share. */
+/**
+ * The check to run for each sealed task. `seal` registers it here, which keeps its code out of the main
+ * client bundle. The key is the body's `sealed` object, so shallow copies of the body are checked too.
+ */
 export const clearChecks = new WeakMap<object, (circuit: Known) => void>();
 
 interface Described {
@@ -21,7 +26,10 @@ interface Described {
 
 type ClearCheck<Options> = (circuit: string, task: unknown, options?: Options) => Promise<void>;
 
-/** `troika start --watch` can give a name new signals, though a rebuild and reload take longer than this. */
+/**
+ * How long to cache a circuit's signals. `troika start --watch` can change them, but rebuilding and reloading
+ * takes longer than this.
+ */
 const CACHE_MS = 500;
 
 export function clearCheck<Options>(
@@ -42,7 +50,7 @@ export function clearCheck<Options>(
           });
       }
     } catch (error) {
-      // The submission gets this answer too, and in a batch only for its own item.
+      // Let the submission report an unknown circuit, so that only the affected item fails in a batch.
       if (!(error instanceof ClientError) || error.code !== "circuit-unknown") throw error;
     }
     const found = known.get(circuit);

@@ -4,7 +4,7 @@ export interface Deferred<Value> {
   readonly reject: (reason?: unknown) => void;
 }
 
-/** `Promise.withResolvers`, which Node 20 lacks. */
+/** A substitute for `Promise.withResolvers`, which isn't available in Node 20. */
 export function deferred<Value>(): Deferred<Value> {
   let resolve: Deferred<Value>["resolve"] = () => {};
   let reject: Deferred<Value>["reject"] = () => {};

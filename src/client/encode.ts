@@ -1,4 +1,7 @@
-/** Makes headers and body of a request before the first attempt, so that a mistake of the caller is not taken for an outage. */
+/**
+ * Validates a request's headers and encodes its body before the first attempt, so that a caller's mistake
+ * isn't treated as an outage and retried.
+ */
 import { withDigits } from "../proofs/exact-numbers.ts";
 import { ClientError } from "./errors.ts";
 
@@ -7,8 +10,8 @@ export function notSent(message: string, cause?: unknown): ClientError {
 }
 
 /**
- * A `BigInt` becomes a decimal string, and an `ExactNumber` a number. All else keeps the form of `JSON.stringify`: provers and
- * idempotency keys rely on it.
+ * Serializes a request body. A `BigInt` becomes a decimal string, and an `ExactNumber` becomes a JSON number.
+ * Everything else must match `JSON.stringify`, because provers and idempotency keys depend on that encoding.
  */
 export function encodeBody(body: unknown): string {
   try {
@@ -22,7 +25,7 @@ export function encodeBody(body: unknown): string {
 
 export function checkHeaders(headers: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(headers)) {
-    // The error of `fetch` would quote the token.
+    // Check this ourselves, because the error from `fetch` would include the token.
     if (/[^\t -~\x80-\xff]/.test(value.trim()))
       throw notSent(
         `the ${name === "authorization" ? "token" : `${name} header`} contains an invalid character, such as a line break`,

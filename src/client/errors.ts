@@ -1,4 +1,4 @@
-/** The errors of the client. */
+/** `ClientError`, and helpers for classifying errors. */
 import type { FieldError } from "../api/problem.ts";
 import type { ProblemCode } from "../api/problem-codes.ts";
 import { connectionFailure, reasonOf } from "./node-fetch.ts";
@@ -7,18 +7,24 @@ export { reasonOf };
 
 export class ClientError extends Error {
   override readonly name = "ClientError";
-  /** A problem code of the API, `unreachable` if no address answered, or `unexpected-answer` if another server did. */
+  /**
+   * An API error code, `unreachable` if no address responded, or `unexpected-answer` if the response didn't
+   * come from Troika.
+   */
   readonly code: ProblemCode | "unreachable" | "unexpected-answer";
-  /** HTTP status; 0 if no address answered. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
   /** Whether the same call may succeed later. */
   readonly retryable: boolean;
   readonly request_id: string | undefined;
   readonly errors: readonly FieldError[];
   readonly retry_after_ms: number | undefined;
-  /** With `lease-unknown`, this is the `founding_id` of the cluster that does not know the lease. */
+  /**
+   * For `lease-unknown`, identifies the cluster that didn't recognize the lease. It changes when a cluster is
+   * recreated for a restore.
+   */
   readonly founding_id: string | undefined;
-  /** With `lease-unknown`, this says how long ago that cluster finished the import of a backup, if it has. */
+  /** For `lease-unknown`, how long ago the cluster finished importing a backup, if it has imported one. */
   readonly import_age_ms: number | undefined;
 
   constructor(fields: {
@@ -50,23 +56,29 @@ export function isUntrusted(error: unknown): boolean {
   return connectionFailure(error) === "unknown-ca";
 }
 
-/** The error if there was no response from `url`. The message refers to the address as `shown`. */
+/** Creates the error for when `url` doesn't respond. `shown` is how the address appears in the message. */
 export function unreachable(url: string, cause: unknown, shown = url): ClientError {
   const message = `cannot reach ${shown}: ${reasonOf(cause, url)}`;
   return new ClientError({ code: "unreachable", status: 0, message, retryable: true, cause });
 }
 
-/** Whether Troika itself has refused the request. An answer of a proxy in front of it says nothing about the request. */
+/**
+ * Whether Troika itself rejected the request. An error from a proxy doesn't tell us whether the request is
+ * valid.
+ */
 export function isRefusal({ code, retryable, status }: ClientError): boolean {
   return code !== "unexpected-answer" && !retryable && status < 500;
 }
 
-/** The pause that a server asked for. An election takes less than the second that `Retry-After` can express. */
+/**
+ * Returns the server's requested retry delay, if we should honor it. We ignore it for errors such as
+ * `no-leader`, because an election takes less than the one-second minimum of `Retry-After`.
+ */
 export function askedPause({ code, retry_after_ms }: ClientError): number | undefined {
   return ["overloaded", "rate-limited", "unexpected-answer"].includes(code) ? retry_after_ms : undefined;
 }
 
-/** Whether a request that has failed with this error may have had its effect. */
+/** Whether the request may have taken effect despite this error. */
 export function isUncertain({ code, status, cause }: ClientError): boolean {
   if (code === "unreachable")
     return !["refused", "unknown-host", "unknown-ca"].includes(connectionFailure(cause) ?? "");
@@ -77,7 +89,9 @@ export function hasCode(error: unknown, ...codes: readonly ClientError["code"][]
   return error instanceof ClientError && codes.includes(error.code);
 }
 
-/** A handler for `catch`: a {@link ClientError} with this code becomes undefined, and other errors are thrown. */
+/**
+ * Returns a `catch` handler that swallows a {@link ClientError} with this code, and rethrows anything else.
+ */
 export function ignoring(code: ClientError["code"]): (error: unknown) => undefined {
   return (error) => {
     if (!hasCode(error, code)) throw error;

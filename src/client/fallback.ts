@@ -3,18 +3,23 @@ import type { ClientError } from "./errors.ts";
 /** Tries each of these addresses once. */
 export type Round = (urls: readonly string[]) => Promise<Response | ClientError>;
 
-/** Chooses the addresses for a client that knows more than those of its options. Only pools have one. */
+/** Lets a client fail over to addresses beyond those in its options. Only pools use this. */
 export interface Fallback {
-  /** The addresses that may get requests now, with the token. The list is never empty. */
+  /** The addresses that we currently trust with authenticated requests. Never empty. */
   readonly urls: readonly string[];
-  /** All addresses that may be asked, without a token, whether they run. */
+  /** All known addresses, which may be probed for liveness without a token. */
   readonly known: readonly string[];
-  /** Runs a round at `urls`. If it fails, and a review finds other addresses, it runs a round there too. */
+  /** Runs `round` against `urls`. If that fails and `review` finds other addresses, tries those too. */
   send(round: Round, signal: AbortSignal | undefined): Promise<Response | ClientError>;
-  /** Notes a failure. Unless `error` is Troika's own answer, another server may be at this address next time. */
+  /**
+   * Records a failure. Unless `error` came from Troika itself, a different server may be at this address next
+   * time.
+   */
   lost(url: string, error?: ClientError): void;
-  /** Notes that an address has just ignored a probe, so that the next review need not wait for it again. */
+  /**
+   * Records that an address didn't respond to a probe, so that the next `review` doesn't wait for it again.
+   */
   silent(url: string): void;
-  /** Chooses `urls` again. Resolves early if `signal` is aborted, and never rejects. */
+  /** Refreshes `urls`. Resolves early if `signal` is aborted, and never rejects. */
   review(signal: AbortSignal | undefined): Promise<void>;
 }

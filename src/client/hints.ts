@@ -1,6 +1,6 @@
 /**
- * The socket on which the leader tells a worker about new tasks. It reconnects by itself. If WebSockets are not available, for
- * example because of a proxy, the socket never opens and the worker polls instead.
+ * A WebSocket on which the leader notifies a worker of new tasks. It reconnects automatically. If WebSockets
+ * are unavailable, for example because of a proxy, it never opens and the worker polls instead.
  */
 
 import { backoff } from "./backoff.ts";
@@ -12,13 +12,15 @@ import { at, query } from "./paths.ts";
 
 /** The server sends this before it closes the socket, because the runtime reports the end of a connection late. */
 const OVER = JSON.stringify({ type: "over" });
-/** The runtime answers pings without waking the replica. */
+/** The ping interval. The runtime responds to pings without waking the replica. */
 const PING_MS = 3_000;
-/** The router may need five seconds to find the leader. */
+/** The timeout for opening the socket. The router may need five seconds to find the leader. */
 const OPEN_MS = 6_000;
 const PAUSES = { first_ms: 500, max_ms: 30_000 };
 
-/** The used part of a WebSocket. Only Node supports headers; other runtimes ignore them. */
+/**
+ * The subset of the WebSocket API that we use. Only Node supports custom headers; other runtimes ignore them.
+ */
 interface Socket {
   readonly readyState: number;
   send(text: string): void;
@@ -42,9 +44,9 @@ export class WorkHints {
   #news = false;
   #nextMessage = deferred<void>();
   #close = (): void => {};
-  /** Messages so far, and changes of the connection. */
+  /** The number of notifications so far, including each time the socket opened or closed. */
   messages = 0;
-  /** How often the socket has opened. */
+  /** How many times the socket has opened. */
   connections = 0;
 
   constructor(
@@ -62,27 +64,36 @@ export class WorkHints {
     if (typeof Socket === "function") void this.#keep();
   }
 
-  /** While the socket is open, the leader announces new tasks, and a worker without leases needs no heartbeats. */
+  /**
+   * Whether the socket is open. While it is, the leader announces new tasks, and a worker without leases
+   * doesn't need to send heartbeats.
+   */
   get open(): boolean {
     return this.#open;
   }
 
-  /** Replaces the socket. The cluster checks the token only when a socket opens. */
+  /**
+   * Closes and reopens the socket. Call this after changing the token, which the cluster only checks on
+   * connection.
+   */
   reconnect(): void {
     if (this.#open) this.#close();
   }
 
-  /** Forgets earlier messages. Call this before a pull. */
+  /** Marks all notifications so far as seen. Call this before pulling tasks. */
   heard(): void {
     this.#news = false;
   }
 
-  /** Resolves with the next message, or when the socket opens or closes. */
+  /** Resolves when the next message arrives, or when the socket opens or closes. */
   get next(): Promise<void> {
     return this.#nextMessage.promise;
   }
 
-  /** Resolves after a message since {@link heard}, or when the socket opens or closes. */
+  /**
+   * Like {@link next}, but resolves immediately if there has been a notification since the last call to
+   * {@link heard}.
+   */
   async news(): Promise<void> {
     if (this.#news || this.#signal.aborted) return;
     await this.#nextMessage.promise;
@@ -107,7 +118,7 @@ export class WorkHints {
     }
   }
 
-  /** Resolves when the socket is closed, with true if it was open before. */
+  /** Connects and handles messages until the socket closes. Resolves to whether it ever opened. */
   #listen(url: string): Promise<boolean> {
     const headers = authorization(this.#options);
     return new Promise((resolve) => {
@@ -116,7 +127,7 @@ export class WorkHints {
       let ended = false;
       let answered = true;
       const ping = (): void => {
-        // `close` alone would wait for an answer that never comes.
+        // Use `stop`, because `close` alone would wait for a closing handshake that may never come.
         if (!opened || !answered || this.#fallback?.urls.includes(url) === false) {
           stop();
           return;
@@ -144,7 +155,7 @@ export class WorkHints {
       this.#signal.addEventListener("abort", stop, { once: true });
       socket.addEventListener("open", () => {
         opened = true;
-        // From the first ping on, the leader notices when they end.
+        // Ping immediately, because the leader only starts watching for missed pings after the first one.
         ping();
         if (ended) return;
         this.connections++;

@@ -1,4 +1,4 @@
-/** A typed client of the HTTP API. It needs only `fetch`, and `WebSocket` for work notifications. */
+/** A typed client for the HTTP API. It only requires `fetch`, plus `WebSocket` for work notifications. */
 
 export type { ListedFile, StoredFile } from "../api/files.ts";
 export { parseExactJson } from "../api/json-file.ts";

@@ -1,8 +1,13 @@
 /**
- * Adapts Node's `fetch` in four ways. Node gives up after five minutes without headers, even if the signal allows more, but a part of a file may
- * take longer. With `NODE_USE_ENV_PROXY`, Node would send requests for this machine to the proxy, with their tokens and inputs.
- * Under HTTP/2, which Node 26 speaks, a timeout ends only its stream, so each retry would enter the same dead connection.
- * And Node gives up on the addresses of a distant server before they can answer.
+ * Works around four problems with Node's `fetch`:
+ *
+ * - It times out after five minutes without response headers, regardless of the signal, but uploading a part
+ *   can take longer.
+ * - With `NODE_USE_ENV_PROXY`, it sends even localhost requests to the proxy, including their tokens and
+ *   inputs.
+ * - Node 26 uses HTTP/2, where a timeout only closes the stream, so every retry would reuse the same dead
+ *   connection.
+ * - It gives up on a distant server's IP addresses before they have had time to respond.
  */
 import { isLoopback } from "../api/loopback.ts";
 
@@ -20,30 +25,37 @@ const { process } = globalThis as {
   };
 };
 const undici = Number.parseInt(process?.versions?.undici ?? "", 10);
-/** Where Node's own undici keeps the dispatcher of the process, with its proxy and authorities. */
+/**
+ * The symbol under which Node's built-in undici stores the global dispatcher, which holds the proxy and CA
+ * settings.
+ */
 const GLOBAL = Symbol.for(`undici.globalDispatcher.${undici >= 8 ? 2 : 1}`);
 
 /**
- * Options for a new socket. Node gives each address of a name except the last 250 ms, so it never reaches a distant server whose last
- * address is of a family that this machine lacks. Two seconds also allow for a lost first packet.
+ * Socket options for high-latency servers. By default, Node tries each of a host's IP addresses for only 250
+ * ms, except the last. So a distant server is unreachable if its last address is, say, IPv6 and this machine
+ * only has IPv4. Two seconds also allows for losing the first packet.
  */
 export const DISTANT_CONNECTION = { autoSelectFamilyAttemptTimeout: 2_000 } as const;
 
 const usual = (): Dispatcher => Reflect.get(globalThis, GLOBAL);
 
-/** A field that undici keeps under a symbol of its own. */
+/** Reads one of undici's private, symbol-keyed fields. */
 function fieldOf(dispatcher: Dispatcher | undefined, name: string): unknown {
   const fields = Object(dispatcher);
   const key = Object.getOwnPropertySymbols(fields).find(({ description }) => description === name);
   return key && fields[key];
 }
 
-/** Node exports no dispatcher. The one that follows the proxy variables keeps another for the hosts of `NO_PROXY`. */
+/**
+ * Returns a dispatcher that bypasses the proxy, if a proxy is configured. Node doesn't export one, so we
+ * borrow the agent that its proxy dispatcher uses for `NO_PROXY` hosts.
+ */
 function direct(): Dispatcher | undefined {
   return fieldOf(usual(), "no proxy agent") as Dispatcher | undefined;
 }
 
-/** Whether this is an agent as Node makes it, without the user's options, factory or interceptors. */
+/** Whether this is Node's default agent, with no custom options, factory or interceptors. */
 function isDefaultAgent(dispatcher: Dispatcher): boolean {
   const options = fieldOf(dispatcher, "options");
   return (
@@ -57,7 +69,10 @@ function isDefaultAgent(dispatcher: Dispatcher): boolean {
 
 const replacements = new WeakMap<Dispatcher, Dispatcher>();
 
-/** Replaces Node's default agent by one for distant servers, so that no default of the process must change. The user's own stays. */
+/**
+ * Returns an equivalent of Node's default agent that uses `DISTANT_CONNECTION`, so that we don't have to
+ * change any process-wide default. A custom dispatcher is returned unchanged.
+ */
 function forDistantServers(dispatcher: Dispatcher): Dispatcher {
   const known = replacements.get(dispatcher);
   if (known !== undefined) return known;
@@ -82,11 +97,11 @@ export function setConnector(origin: string, open: () => Promise<unknown>): void
     return Reflect.construct(type, [isAdapter ? agentLike(adapted) : { connect }]);
   }
   let agent: Dispatcher | undefined;
-  // Node creates its own dispatcher only for the first request.
+  // Create the agent lazily, because Node's global dispatcher doesn't exist until the first request.
   connectors.set(origin, () => (agent ??= agentLike(direct() ?? usual())));
 }
 
-/** Options for `fetch` or `WebSocket`. Outside Node, there are none. */
+/** Returns the Node-specific options for `fetch` or `WebSocket`, or an empty object in other runtimes. */
 export function nodeOptions(url: string): object {
   if (!(undici > 0)) return {};
   const dispatch: Dispatcher["dispatch"] = (options, handler) => {
@@ -96,7 +111,7 @@ export function nodeOptions(url: string): object {
       forDistantServers((isLoopback(hostname) && direct()) || usual());
     return dispatcher.dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
   };
-  // Mocks of undici need the body in another form, and say so with this field.
+  // Forward `isMockActive`, which tells `fetch` to pass the body in the form that undici's mocks expect.
   return { dispatcher: { dispatch, isMockActive: Object(usual()).isMockActive } };
 }
 
@@ -117,7 +132,7 @@ function proxyOf(url: string): string | undefined {
 
 const native = new WeakSet<typeof fetch>();
 
-/** The runtime's `fetch` for requests to a cluster. `observe` sees each response before the caller does. */
+/** Wraps the runtime's `fetch` with our workarounds. `observe` sees each response before the caller does. */
 export function clusterFetch(
   observe?: (url: string, response: Response, init?: RequestInit) => Promise<void>,
 ): typeof fetch {

@@ -3,7 +3,10 @@
 /** Bytes that can be read in pieces, such as a `Blob` or a `File`. */
 export interface FileSource {
   readonly size: number;
-  /** `spare` is an earlier result that is no longer in use. The source may fill and return it, to save an allocation. */
+  /**
+   * Selects a range of bytes. To avoid an allocation, `arrayBuffer` may fill and return `spare`, a buffer
+   * that the caller no longer needs.
+   */
   slice(start: number, end: number): { arrayBuffer(spare?: ArrayBuffer): Promise<ArrayBuffer> };
 }
 
@@ -41,7 +44,10 @@ export interface OpenFile {
   close(): Promise<void>;
 }
 
-/** The functions of Node that the client uses. They are not imported, so that the client can be bundled for browsers and Workers. */
+/**
+ * The Node APIs that the client uses. We load them at runtime instead of importing them, so that the client
+ * can be bundled for browsers and Workers.
+ */
 interface NodeModules {
   readonly crypto: { createHash(name: "sha256"): Hash };
   readonly os: { tmpdir(): string };
@@ -85,7 +91,10 @@ export async function sourceOf(file: OpenFile, path: string): Promise<FileSource
   return { size: stat.size, slice: (start, end) => ({ arrayBuffer: (spare) => read(start, end, spare) }) };
 }
 
-/** Does not append, because another download may be writing the same bytes to the same file. */
+/**
+ * Writes all of `bytes` at `position`. Appending would be unsafe, because a concurrent download may be
+ * writing the same bytes to this file.
+ */
 export async function writeAt(file: OpenFile, bytes: Uint8Array, position: number): Promise<void> {
   for (let done = 0; done < bytes.length; )
     done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;

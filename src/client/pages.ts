@@ -1,4 +1,4 @@
-/** Yields the pages of a list. `read` gets the options that ask for the next one. */
+/** Yields each page of a paginated list, calling `read` with the cursor for the next one. */
 export async function* pagesOf<Page extends { readonly next_cursor?: string | undefined }>(
   read: (from: { readonly cursor?: string }) => Promise<Page>,
 ): AsyncGenerator<Page, void> {

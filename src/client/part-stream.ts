@@ -1,9 +1,9 @@
 /** Streams a part of a file through Node's `fetch`. Other runtimes send each part as a single buffer. */
 import type { PartBody } from "./stalls.ts";
 
-/** Progress is noticed in steps of this size. */
+/** The size of each chunk in the stream, which is also the granularity at which we detect progress. */
 const STEP_BYTES = 64 * 1_024;
-/** A read of the file costs about as much for one step as for many. */
+/** We read several chunks at a time, because that costs about the same as reading one. */
 const READ_BYTES = 16 * STEP_BYTES;
 const KEPT_BUFFERS_MAX = 8;
 

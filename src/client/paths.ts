@@ -25,7 +25,7 @@ export function bodyOf(response: Response): NonNullable<Response["body"]> {
   throw new ClientError({ code: "unexpected-answer", status, message, retryable: true });
 }
 
-/** The complete lines of a body. */
+/** Yields the lines of a response body, dropping an unterminated last line. */
 export async function* linesOf(body: NonNullable<Response["body"]>): AsyncGenerator<string, void> {
   let rest = "";
   for await (const text of body.pipeThrough(new TextDecoderStream())) {

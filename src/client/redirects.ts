@@ -1,8 +1,15 @@
-/** Follows only a 307 or 308 to the same origin. Other redirects would turn a write into a GET, or take a private input to another server. */
+/**
+ * Follows only same-origin 307 and 308 redirects. Other redirects could turn a write into a GET, or send
+ * private inputs to another server.
+ */
 
 const REDIRECTS_MAX = 10;
 
-/** @param request is called for each request, because a streamed body can be sent only once */
+/**
+ * Sends a request and follows safe redirects.
+ *
+ * @param request Called again for each redirect, because a streamed body can only be sent once.
+ */
 export async function following(
   send: typeof fetch,
   url: string,
@@ -10,7 +17,8 @@ export async function following(
 ): Promise<Response> {
   for (let redirects = 0, current = url; ; redirects++) {
     const response = await send(current, { ...(await request()), redirect: "manual" });
-    // A browser hides status and target of a redirect, but it can be told to stay within the origin of the page.
+    // Browsers hide a redirect's status and target, so let the browser follow it, but only within the page's
+    // origin.
     if ((response.type as string) === "opaqueredirect") {
       const within = { ...(await request()), mode: "same-origin" } as RequestInit;
       return send(current, within).catch(() => response);

@@ -1,14 +1,20 @@
-/** Saves a file in Node, so that it appears only when it is complete and checked. */
+/** Saves a file in Node so that it only appears once it is complete and verified. */
 import { needsNode, type OpenFile, ofNode, sourceOf } from "./node-files.ts";
 
-/** A file can be writable although it cannot be replaced: it is mounted into a container, or it or its folder is another user's. */
+/**
+ * Errors after which we fall back to writing in place. A file can be writable but not replaceable if it is
+ * mounted into a container, or if it or its directory belongs to another user.
+ */
 const NOT_REPLACEABLE: readonly unknown[] = ["EACCES", "EBUSY", "EPERM", "EROFS"];
-/** These paths can lead to a regular file, which the shell has opened and may be appending to. */
+/**
+ * Paths such as /dev/stdout, which we must never replace. They can resolve to a regular file that the shell
+ * has opened for appending.
+ */
 const DESCRIPTOR = /^\/dev\/(stdout$|stderr$|fd\/)/;
 const LINKS_MAX = 40;
 const COPIED_BYTES = 2 ** 20;
 
-/** Follows symbolic links, also to a file that does not exist yet. */
+/** Resolves symbolic links, even if the target doesn't exist yet. */
 async function targetOf(path: string): Promise<string> {
   const { readlink, realpath } = ofNode("fs/promises") ?? needsNode();
   const { dirname, resolve } = ofNode("path") ?? needsNode();
@@ -33,11 +39,12 @@ async function copyInto(path: string, from: OpenFile): Promise<void> {
 }
 
 /**
- * `fill` writes the content to a partial file, which then replaces the file at `path` and takes its owner and mode. A symbolic link
- * stays. If `path` is a pipe or a device, or cannot be replaced, the content is copied into it.
+ * Calls `fill` to write a temporary file, then renames it to `path`, preserving the old file's owner and
+ * mode. Symbolic links are followed. If `path` is a pipe or a device, or can't be replaced, we copy the
+ * contents into it instead.
  *
- * @param name distinguishes the partial file. `fill` finds there what an earlier call with this name has left.
- * @param isResumable whether the partial file stays after this error
+ * @param name Identifies the temporary file, so that `fill` can resume an earlier call with the same name.
+ * @param isResumable Decides whether to keep the temporary file after an error.
  */
 export async function save<Result>(
   path: string,

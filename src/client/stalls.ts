@@ -1,17 +1,23 @@
-/** Tells a transfer that has stalled from one that is slow. */
+/** Distinguishes a stalled transfer from a slow one. */
 
 /** A transfer without progress for this long is retried. Tests shorten it. */
 export const stall = { ms: 60_000 };
 
-/** One part of a file as the body of a request. It is read while it is sent, so that a large part need not be in memory as a whole. */
+/**
+ * A request body containing one part of a file. It is read as it is sent, so that a large part doesn't have
+ * to fit in memory.
+ */
 export class PartBody {
   readonly size: number;
   readonly read: (start: number, end: number) => Promise<ArrayBuffer>;
-  /** The buffers of the socket hide the progress of the last bytes. On a very slow link that looks like a stall, so the limit doubles. */
+  /**
+   * The stall timeout, which doubles each time it fires. We can't see the last bytes drain from the socket's
+   * buffers, so a very slow link can look like a stall.
+   */
   stallLimitMs = stall.ms;
-  /** These were read for the stream. They may be overwritten only after the cluster has confirmed the part. */
+  /** The buffers used to stream this part. They can only be reused once the cluster has acknowledged it. */
   readonly buffers: ArrayBuffer[] = [];
-  /** Why the file could not be read. That is no failure of the connection. */
+  /** The error from reading the file, recorded so that it isn't mistaken for a connection failure. */
   failure: { readonly error: unknown } | undefined;
 
   constructor(size: number, read: (start: number, end: number) => Promise<ArrayBuffer>) {
@@ -23,7 +29,10 @@ export class PartBody {
       });
   }
 
-  /** For a `fetch` that may not accept a stream. Such a request shows no progress. */
+  /**
+   * Reads the entire part, for a `fetch` that may not accept streams. We can't track the progress of such a
+   * request.
+   */
   whole(): Promise<ArrayBuffer> {
     return this.read(0, this.size);
   }

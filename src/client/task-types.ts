@@ -1,10 +1,10 @@
-/** The types of submissions and proofs, as applications write and read them. */
+/** The public types for submissions and proofs. */
 import type { OptionName } from "../api/task-options.ts";
 import type { BatchItem, TaskStatus } from "../api/tasks.ts";
 
 /** A value, or an object that serializes to one, such as a `Date`. */
 type Json<Value> = Value | { toJSON(): unknown };
-/** The cluster treats `null` like a missing option. */
+/** Makes all fields optional and nullable, since the cluster treats `null` as an omitted option. */
 type Optional<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | null | undefined };
 
 interface Fields<Input> {
@@ -70,7 +70,10 @@ export interface BatchTask<Input = unknown> extends Optional<Omit<BatchItem, "ci
 /** Like `NoInfer`, which needs TypeScript 5.4. */
 export type Explicit<Type> = [Type][Type extends unknown ? 0 : never];
 
-/** A task whose proof has the type `Proof`. Checking its status for "completed" shows that it has one. */
+/**
+ * A task whose proof has the type `Proof`. Check that `status` is "completed" to narrow it to a task that has
+ * a proof.
+ */
 export type WithProof<Task, Proof> = unknown extends Proof
   ? Task
   : Task &
@@ -79,7 +82,7 @@ export type WithProof<Task, Proof> = unknown extends Proof
         | { status: Exclude<TaskStatus, "completed"> | "not-found"; proof?: undefined }
       );
 
-/** A Groth16 proof in the format of snarkjs. */
+/** A Groth16 proof in snarkjs format. */
 export interface Groth16Proof {
   pi_a: string[];
   pi_b: string[][];
@@ -88,7 +91,7 @@ export interface Groth16Proof {
   curve: string;
 }
 
-/** A PLONK proof in the format of snarkjs. */
+/** A PLONK proof in snarkjs format. */
 export interface PlonkProof
   extends Record<"A" | "B" | "C" | "Z" | "T1" | "T2" | "T3" | "Wxi" | "Wxiw", string[]>,
     Record<`eval_${"a" | "b" | "c" | "s1" | "s2" | "zw"}`, string> {
@@ -96,7 +99,7 @@ export interface PlonkProof
   curve: string;
 }
 
-/** An FFLONK proof in the format of snarkjs. */
+/** An FFLONK proof in snarkjs format. */
 export interface FflonkProof {
   polynomials: Record<"C1" | "C2" | "W1" | "W2", string[]>;
   evaluations: Record<

@@ -1,8 +1,11 @@
-/** Finds the name that was probably meant, for fields, variables and commands. */
+/** Suggests the intended name for a misspelled field, setting or command. */
 
-/** A near miss may have this many more letters at its end, as in `expected` for `expect`. A name that is cut must keep as many. */
+/**
+ * How many extra trailing letters we tolerate, as in `expected` for `expect`. This is also the minimum length
+ * of a truncated name.
+ */
 const ENDING = 3;
-/** From this length on, two neighbouring letters may be wrong. */
+/** For names at least this long, we tolerate two adjacent wrong letters. */
 const LONG = 8;
 
 export function lettersOf(name: string): string {
@@ -22,7 +25,7 @@ function isTypo(given: string, right: string): boolean {
   return differing <= (swapped || right.length >= LONG ? 2 : 1);
 }
 
-/** The known name that differs from `name` only in case, in separators, in its ending, or by one slip. */
+/** Returns a known name that differs from `name` only in case, separators, its ending or a single typo. */
 export function nearMiss(name: string, known: readonly string[]): string | undefined {
   const given = lettersOf(name);
   return (
@@ -31,7 +34,10 @@ export function nearMiss(name: string, known: readonly string[]): string | undef
   );
 }
 
-/** A warning for each name that is close to a known variable which is not set. Other names may belong to other programs. */
+/**
+ * Returns a warning for each name that looks like a misspelling of an unset setting. We ignore other unknown
+ * names, which may belong to other programs.
+ */
 export function misspeltVariables(names: readonly string[], known: readonly string[]): readonly string[] {
   return names.flatMap((name) => {
     const meant = nearMiss(name, known);

@@ -1,4 +1,7 @@
-/** Where Cloudflare puts an object with a location hint: developers.cloudflare.com/durable-objects/reference/data-location/. */
+/**
+ * Describes where Cloudflare places a Durable Object for each location hint. See
+ * developers.cloudflare.com/durable-objects/reference/data-location/.
+ */
 
 export const JURISDICTIONS = ["eu", "us"] as const;
 export type Jurisdiction = (typeof JURISDICTIONS)[number];
@@ -8,7 +11,10 @@ export const HINTS_WITHIN: Readonly<Record<Jurisdiction, readonly string[]>> = {
   us: ["wnam", "enam"],
 };
 
-/** No objects start in `sam`, `afr` or `me`, but in a region nearby. `apac` contains two smaller regions. */
+/**
+ * Hints that resolve to other regions. For `sam`, `afr` and `me`, Cloudflare uses a nearby region instead,
+ * and `apac` covers two smaller regions.
+ */
 const MAY_END_UP_IN: Readonly<Record<string, readonly string[]>> = {
   sam: ["enam"],
   afr: ["weur", "eeur"],

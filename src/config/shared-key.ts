@@ -1,4 +1,7 @@
-/** The secret that two replicas on different hosts share. It follows from the cluster's own secret, so that a new host needs no list. */
+/**
+ * Derives the key that two replicas on different hosts share. It is computed from the cluster's secret, so
+ * adding a host doesn't require a stored list of keys.
+ */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";

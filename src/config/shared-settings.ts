@@ -1,8 +1,11 @@
-/** The settings that must be equal on all hosts. With another value, the result would depend on which host leads or takes a request. */
+/**
+ * The settings that must match on all hosts. Otherwise, behavior would depend on which host is the leader or
+ * receives the request.
+ */
 import type { Configuration } from "./configuration.ts";
 import type { VariableName } from "./variables.ts";
 
-/** Every token may read these, so none may be secret. */
+/** Any token can read these values, so never add a secret to this list. */
 const SHARED = [
   "RETENTION_MS",
   "INPUT_RETENTION",
@@ -33,7 +36,7 @@ function textOf(value: Configuration[Lowercase<(typeof SHARED)[number]>]): strin
   return typeof value === "object" ? value.join("-") : String(value ?? "unset");
 }
 
-/** The values in effect, by the name of the variable. */
+/** Returns the effective value of each shared setting, keyed by name. */
 export function sharedSettings(configuration: Configuration): Readonly<Record<string, string>> {
   return Object.fromEntries(
     SHARED.map((name) => [name, textOf(configuration[name.toLowerCase() as Lowercase<typeof name>])]),

@@ -1,4 +1,7 @@
-/** The schema of the variables, all strings. Every message completes the sentence `VARIABLE is "value", but it must be …`. */
+/**
+ * The schema for the settings, which are all strings. Each error message completes the sentence
+ * `VARIABLE is "value", but it must be …`.
+ */
 import * as z from "zod";
 import { JURISDICTIONS } from "./regions.ts";
 import { tokenList } from "./tokens.ts";
@@ -20,7 +23,7 @@ export const LOCATION_HINTS = [
 export const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 
-/** `allowed` completes the message "… must be". */
+/** Returns a schema for strings that match `pattern`. `allowed` completes the error message "… must be". */
 function matching(pattern: RegExp, allowed: string) {
   return z.string({ error: allowed }).regex(pattern, allowed);
 }
@@ -103,8 +106,8 @@ function perReplica(value: RegExp, allowed: string) {
 }
 
 /**
- * The URL of a host, or the name of a binding to the objects of a Worker. Requests to a host contain a key, so without TLS they go only
- * to this machine.
+ * A replica's address: either a host's URL or the name of a Durable Object binding. Requests to a host
+ * contain a secret key, so plain HTTP is only allowed for loopback addresses.
  */
 export const ADDRESS =
   /^(?:https:\/\/[^\s/?#@,]+|http:\/\/(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?|REPLICA(?:_[A-Z0-9]+)*)$/;

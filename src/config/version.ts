@@ -1,4 +1,4 @@
-/** The version of this code, as the package says it. */
+/** Troika's version, from package.json. */
 import manifest from "../../package.json" with { type: "json" };
 
 export const VERSION: string = manifest.version;

@@ -1,4 +1,7 @@
-/** The bytes of files, which are outside the log. Their records are in `state-machine/file-records.ts`. */
+/**
+ * Stores file contents, which are kept out of the Raft log. Their metadata is in
+ * `state-machine/file-records.ts`.
+ */
 import type { Configuration } from "../config/configuration.ts";
 import type { StoreSettings } from "../config/file-store.ts";
 import { diskStore } from "./disk.ts";

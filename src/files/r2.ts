@@ -1,4 +1,4 @@
-/** A bucket of R2, through its binding. */
+/** A file store backed by an R2 bucket binding. */
 import { type ByteRange, type Bytes, type FileStore, KEYS_MAX } from "./store.ts";
 
 /** The methods of the platform's `R2Bucket` that the store uses. */
@@ -21,7 +21,7 @@ export function r2Store(bucket: Bucket): FileStore {
     get: async (key, range) => (await bucket.get(key, range && { range }))?.body,
     async list(prefix) {
       let page = await bucket.list({ prefix });
-      // A page can be empty although more follow.
+      // A page can be empty even if more pages follow.
       while (page.objects.length === 0 && page.cursor)
         page = await bucket.list({ prefix, cursor: page.cursor });
       return page.objects.map(({ key }) => key);

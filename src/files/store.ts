@@ -1,6 +1,7 @@
 /**
- * Where the bytes of files are. Each key is written once, so a store needs no conditional writes and no multipart uploads.
- * `test/files/store-suite.ts` has the cases that every store must pass.
+ * The interface to the object store that holds file contents. Each key is written only once, so a store
+ * doesn't need conditional writes or multipart uploads. Every implementation must pass
+ * `test/files/store-suite.ts`.
  */
 
 export type Bytes = ReadableStream<Uint8Array>;
@@ -9,7 +10,7 @@ export interface Filled {
   readonly value?: Uint8Array | undefined;
 }
 
-/** workerd's readers have this method, which the standard lacks. */
+/** A stream reader with workerd's nonstandard `readAtLeast` method. */
 export interface FillingReader {
   readAtLeast(bytes: number, into: Uint8Array): Promise<Filled>;
   cancel(): Promise<void>;
@@ -17,33 +18,44 @@ export interface FillingReader {
 
 export interface ByteRange {
   readonly offset: number;
-  /** The length is at least 1. */
+  /** Must be at least 1. */
   readonly length: number;
 }
 
-/** Keys consist of letters, digits, `-`, `.` and `/`. All methods reject if the store fails. */
+/**
+ * An object store. Keys consist of letters, digits, `-`, `.` and `/`. All methods reject if the store fails.
+ */
 export interface FileStore {
-  /** How long an upload waits for the store to take the next bytes, or to answer after the last ones. */
+  /** How long an upload waits for the store to accept more bytes, or to respond after the last ones. */
   readonly stall_ms: number;
-  /** The store never ends a request because of a pause, so an upload may collect large chunks for it. */
+  /** Set if the store never drops an idle upload, which lets us buffer larger chunks before writing. */
   readonly allows_pauses?: true;
-  /** The runtime must know the length of `body`. If the stream breaks, nothing is stored. */
+  /**
+   * Stores an object. The runtime must know the length of `body` in advance. If the stream fails, nothing is
+   * stored.
+   */
   put(key: string, body: Bytes): Promise<void>;
   /** Stores a body that the proxy of a local cluster has held back (`cli/disk-store/held-parts.ts`). */
   putHeld?(key: string, ticket: string): Promise<void>;
-  /** Returns undefined if there is no such object. */
+  /** Reads an object, or a range of it. Returns undefined if it doesn't exist. */
   get(key: string, range?: ByteRange): Promise<Bytes | undefined>;
-  /** Returns the SHA-256 of these objects in a row, without sending them. Rejects if one is missing, or after about `ms`. */
+  /**
+   * Returns the SHA-256 of these objects concatenated, without transferring them. Rejects if one is missing,
+   * or after about `ms`.
+   */
   hash?(keys: readonly string[], ms: number): Promise<string>;
   /** Returns up to {@link KEYS_MAX} keys. The list is empty only if no key has the prefix. */
   list(prefix: string): Promise<readonly string[]>;
-  /** The objects need not exist. */
+  /** Deletes objects, ignoring any that don't exist. */
   delete(keys: readonly string[]): Promise<void>;
-  /** Rejects with {@link StoreFull} unless this many more bytes fit. Only a store that knows its free space has this method. */
+  /**
+   * Rejects with {@link StoreFull} if there isn't space for this many more bytes. Only implemented by stores
+   * that know their free space.
+   */
   requireRoom?(bytes: number): Promise<void>;
 }
 
 export class StoreFull extends Error {}
 
-/** The number of keys that R2 and S3 take or return in one call. */
+/** The maximum number of keys that R2 and S3 accept or return in one call. */
 export const KEYS_MAX = 1_000;

@@ -1,12 +1,13 @@
 /**
- * Writes one line for each event, with `key=value` pairs, or an object. Must not be called with inputs, blindings, proofs or tokens.
+ * Logs each event as one line of `key=value` pairs, or as an object. Never log inputs, blindings, proofs or
+ * tokens.
  */
 import { printable } from "./printable.ts";
 
 export interface LogEvent {
   /** Default: `info`. */
   readonly level?: "info" | "warn" | "error";
-  /** `router`, `coordinator-1`, … */
+  /** The source of the event, such as `router` or `coordinator-1`. */
   readonly replica: string;
   readonly request_id?: string | undefined;
   /** The message, like `raft: election won`. */
@@ -23,7 +24,10 @@ export function pairsOf(fields: Readonly<Record<string, LogEvent[string]>>): rea
   });
 }
 
-/** The line for an event: time, level, replica and request id first, without undefined fields. */
+/**
+ * Formats an event as a line that starts with the time, level, replica and request ID. Undefined fields are
+ * omitted.
+ */
 export function logLine(event: LogEvent, now: number): string {
   const { level = "info", replica, request_id, message, ...fields } = event;
   const head = pairsOf({ time: new Date(now).toISOString(), level, replica, request_id });
@@ -34,8 +38,8 @@ export type LogFormat = "text" | "json";
 let format: LogFormat = "text";
 
 /**
- * Sets the format for the whole isolate. Workers Logs indexes only the fields of objects, and takes the level from the
- * method of `console`.
+ * Sets the log format for the entire isolate. `json` is for Workers Logs, which only indexes the fields of
+ * logged objects, and infers the level from the `console` method.
  */
 export function setLogFormat(chosen: LogFormat): void {
   format = chosen;
@@ -47,7 +51,7 @@ export function log(event: LogEvent): void {
   else console.log(logLine(event, Date.now()));
 }
 
-/** An error as text, with its stack. */
+/** Formats an error for the log, including its stack trace. */
 export function describeError(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }

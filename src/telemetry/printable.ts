@@ -1,13 +1,22 @@
-/** Text of other people for terminals, logs and pages: it must not move the cursor, forge a line, or reorder what is around it. */
+/**
+ * Sanitizes untrusted text for terminals, logs and web pages, so that it can't move the cursor, forge a log
+ * line or reorder the surrounding text.
+ */
 
-/** C0, DEL, C1, bidirectional controls, and the separators of lines and paragraphs. */
+/** Matches C0 and C1 controls, DEL, bidirectional controls, and line and paragraph separators. */
 const CONTROLS = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
-/** Colours and cursor movements, and commands such as the one that sets a window's title. */
+/**
+ * Matches terminal escape sequences, such as those that change colors, move the cursor or set the window
+ * title.
+ */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what it finds
 const SEQUENCES = /\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)/g;
 const SHORT: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
-/** One line, with controls escaped as in JSON. So one line of JSON keeps its value. */
+/**
+ * Escapes control characters, including newlines. It uses JSON's escape syntax, so a line of JSON still
+ * parses to the same value.
+ */
 export function printable(text: string): string {
   return text.replace(
     CONTROLS,
@@ -15,7 +24,7 @@ export function printable(text: string): string {
   );
 }
 
-/** Keeps lines and tabs, and drops all other controls. */
+/** Removes escape sequences and control characters, except newlines and tabs. */
 export function withoutControls(text: string): string {
   return text
     .replace(SEQUENCES, "")

@@ -1,4 +1,4 @@
-/** Prometheus text, format 0.0.4. */
+/** Renders metrics in the Prometheus text format, version 0.0.4. */
 import type { Histogram } from "./histogram.ts";
 
 export type Labels = Readonly<Record<string, string>>;
@@ -26,7 +26,7 @@ export function gauge(name: string, help: string, value = 0): string {
   return family(name, "gauge", help, [[value]]);
 }
 
-/** One histogram for each set of labels, in seconds. */
+/** Renders a metric with one histogram per label set, in seconds. */
 export function histograms(
   name: string,
   help: string,
