@@ -1,7 +1,7 @@
 /**
- * The commands of the replicated state machine. Random values, times and ids are chosen before a command is proposed and are
- * part of it, so that every replica reaches the same state. Commands carry a version, so that new code replays an old log to the
- * same state. Their results are in `outcomes.ts`.
+ * The commands of the replicated state machine. Random values, timestamps and IDs are chosen before a command
+ * is proposed and included in it, so that every replica reaches the same state. Each command also carries a
+ * version, so that new code replays an old log exactly. The result types are in `outcomes.ts`.
  */
 
 import type { ExportLine } from "./export-format.ts";
@@ -24,18 +24,24 @@ import type { Credential, TokenSecret } from "./token-records.ts";
 export type { TaskAction };
 
 interface CommandBase extends WithCaller {
-  /** Version of the rules that apply the command: see `rules.ts`. */
+  /** The state machine version under which the command is applied. See `rules.ts`. */
   readonly v: number;
-  /** A command with an id of the last 60 s (by the times of log entries) changes nothing and returns the first outcome. */
+  /**
+   * Identifies retries. If a command with this ID was applied in the last 60 seconds of log time, this one
+   * changes nothing and returns the original outcome.
+   */
   readonly id: string;
 }
 
-/** 16 random hex digits, the secret part of the ids of the leases that are granted. */
+/** Sixteen random hex digits that form the secret part of each granted lease's ID. */
 export type Nonce = string;
 
-/** A client's idempotency key. A repeat with the same digest returns the first outcome; another digest is refused. */
+/**
+ * A client's idempotency key. A retry with the same digest returns the original outcome, and a request with a
+ * different digest is rejected.
+ */
 export interface ClientKey {
-  /** Token and route. */
+  /** The token and route that the key is scoped to. */
   readonly scope: string;
   readonly key: string;
   /** Hash of the request body. */
@@ -43,74 +49,97 @@ export interface ClientKey {
 }
 
 interface Submission extends CommandBase {
-  /** This field is outside the task, so that rules before version 8 ignore it and tasks are accepted during a deployment. */
+  /**
+   * Erases the task's input once it is proved. This field is outside `task` so that versions before 8 ignore
+   * it, and submissions keep working during a deployment.
+   */
   readonly input_retention?: "until-proved";
 }
 
 export interface SubmitTask extends Submission {
   readonly type: "submit-task";
   readonly task: SubmittedTask & {
-    /** The task is not assigned before this time has passed. */
+    /** How long to wait before the task can be assigned. */
     readonly delay_ms?: number;
   };
-  /** Older rules ignore it here, and would store it in `task`. So a deployment loses some names, and refuses no task. */
+  /**
+   * The task's display name. It is outside `task` so that older versions ignore it instead of storing it.
+   * During a deployment, some names are lost, but no tasks are rejected.
+   */
   readonly name?: string;
   readonly client_key?: ClientKey;
 }
 /** Several independent submissions in one log entry. */
 export interface SubmitBatch extends Submission {
   readonly type: "submit-batch";
-  /** `index`: position in the client's list. The outcome repeats it. */
+  /**
+   * The submissions. `index` is each item's position in the client's request, and is echoed in the outcome.
+   */
   readonly items: readonly ({ readonly index: number } & Pick<SubmitTask, "task" | "name">)[];
   readonly client_key?: ClientKey;
 }
-/** Ends an open task, even if a worker holds it. */
+/** Cancels an open task, even if it is leased to a worker. */
 export interface CancelTask extends CommandBase {
   readonly type: "cancel-task";
   readonly task_id: string;
 }
-/** Requested by a client. A task that ended without a proof becomes pending again; a delayed one becomes pending now. */
+/**
+ * A client's request to retry a task. It requeues a task that finished without a proof, or makes a delayed
+ * task pending immediately.
+ */
 export interface RetryTask extends CommandBase {
   readonly type: "retry-task";
   readonly task_id: string;
 }
-/** Removes an ended task. */
+/** Deletes a finished task. */
 export interface DeleteTask extends CommandBase {
   readonly type: "delete-task";
   readonly task_id: string;
 }
-/** Proposed by the leader to finalize an upgrade. Its only effect is that of its version, which ends the way back to an older release. */
+/**
+ * Proposed by the leader to finalize an upgrade. Its only effect is to raise the state machine version, after
+ * which the cluster can't roll back to an older release.
+ */
 export interface AdoptRules extends CommandBase {
   readonly type: "adopt-rules";
 }
-/** Notes a finished backup, and changes nothing else. */
+/** Records that a backup has finished. */
 export interface ReportBackup extends CommandBase {
   readonly type: "report-backup";
   readonly folder_id: string;
   readonly lacking_files: number;
 }
-/** Proposed by the leader. Replicas remove their copies of erased inputs: see `state/erasures.ts`. */
+/**
+ * Proposed by the leader to make replicas purge their remaining copies of erased inputs. See
+ * `state/erasures.ts`.
+ */
 export interface PurgeCopies extends CommandBase {
   readonly type: "purge-copies";
   readonly erased_by: Instant;
 }
-/** Cancels, retries or deletes several tasks. Tasks that do not allow it, or belong to another owner, are skipped. */
+/**
+ * Cancels, retries or deletes several tasks. Skips tasks that the action doesn't apply to, or that belong to
+ * another owner.
+ */
 export interface ChangeTasks extends CommandBase {
   readonly type: "change-tasks";
   readonly action: TaskAction;
   readonly task_ids: readonly string[];
 }
-/** Proposed by the leader. Deletes up to `limit` tasks that ended before `ended_before`. */
+/** Proposed by the leader to delete up to `limit` tasks that finished before `ended_before`. */
 export interface PruneTasks extends CommandBase {
   readonly type: "forget-tasks";
   readonly ended_before: Instant;
   readonly limit: number;
 }
-/** Proposed by the leader. Up to `limit` tasks become pending because their delay has passed, avoid fewer workers, or expire at their deadline. */
+/** Proposed by the leader to update up to `limit` tasks whose delay, backoff or deadline has elapsed. */
 export interface AdvanceTasks extends CommandBase {
   readonly type: "advance-tasks";
   readonly limit: number;
-  /** The backlog is full, so the retry of a graph must open no further ancestors. Rules without graphs ignore this. */
+  /**
+   * Set if the backlog is full, in which case a pipeline retry must not reopen any more ancestors. Versions
+   * without pipelines ignore it.
+   */
   readonly full?: true;
 }
 export interface RegisterWorker extends CommandBase {
@@ -127,7 +156,10 @@ export interface RegisterWorker extends CommandBase {
     | "problems"
   >;
 }
-/** By circuit: what it costs a worker to load its key and files; absent: nothing. */
+/**
+ * How many milliseconds a worker needs to load each circuit's key and files. Circuits that aren't listed cost
+ * nothing.
+ */
 export type ChangeCosts = Readonly<Record<string, number>>;
 export interface GrantLeases extends CommandBase {
   readonly type: "grant-leases";
@@ -143,21 +175,27 @@ export interface LeaseReport {
   readonly load_allowance_ms?: number;
   readonly note?: string;
 }
-/** The worker awaits the answer before it starts its prefetched tasks, so they can be refused. */
+/**
+ * A worker's request for permission to start its prefetched tasks. It waits for the response, so the cluster
+ * can still deny the start.
+ */
 export interface Consent {
-  /** As in its last pull. */
+  /** The key load times from the worker's last pull. */
   readonly change_ms?: ChangeCosts;
-  /** Its leases that are still on their way to it. */
+  /** The leases that have been granted to the worker but haven't reached it yet. */
   readonly unlisted: readonly string[];
 }
-/** Leases listed by a heartbeat for the first time, for the first time since they were lost, or with another phase. */
+/**
+ * Updates leases from a heartbeat. It covers leases that are listed for the first time, have reappeared after
+ * being lost, or have changed phase.
+ */
 export interface StartLeases extends CommandBase {
   readonly type: "start-leases";
   readonly lease_ids: readonly string[];
   readonly reports?: readonly LeaseReport[];
   readonly consent?: Consent;
 }
-/** The proof was verified against the task's own statement before this was proposed. */
+/** Completes a task with a proof, which the router has already verified against the task's statement. */
 export interface CompleteLease extends CommandBase {
   readonly type: "complete-lease";
   readonly lease_id: string;
@@ -167,11 +205,11 @@ export interface CompleteLease extends CommandBase {
   /** All public signals of the proof. They are present only if the prover determined some of them. */
   readonly public_inputs?: readonly string[];
   readonly public_values?: string;
-  /** How long the proof took, as the worker says. */
+  /** The proving time reported by the worker. */
   readonly proved_ms?: number;
   /** How long the router took to verify the proof. */
   readonly verified_ms?: number;
-  /** The fingerprint of the witness calculator, as the worker says. */
+  /** The fingerprint of the witness calculator, as reported by the worker. */
   readonly calculator?: string;
   readonly peak_memory_bytes?: number | undefined;
   /**
@@ -180,16 +218,19 @@ export interface CompleteLease extends CommandBase {
    */
   readonly next?: Pick<GrantLeases, "max" | "boot_id" | "nonce" | "change_ms">;
 }
-/** Verification found the proof invalid. This spends the attempt if the lease is current. */
+/** Reports that a proof failed verification. If the lease is current, this counts as a failed attempt. */
 export interface RejectProof extends CommandBase {
   readonly type: "reject-proof";
   readonly lease_id: string;
   readonly worker_id: string;
   readonly reason: string;
   readonly peak_memory_bytes?: number | undefined;
-  /** Present if the proof is of another program, which says nothing about the task. */
+  /** Set if the proof is for the wrong program, which is the machine's fault rather than the task's. */
   readonly cause?: "machine";
-  /** The router's `MACHINE_FAULT_WAIT_MS`. Absent if the proof only misses what its task expects, which is never excused. */
+  /**
+   * The router's `MACHINE_FAULT_WAIT_MS`. Omitted if the proof merely doesn't match the task's expectations,
+   * because that is never blamed on the machine.
+   */
   readonly fault_wait_ms?: number;
 }
 export interface FailLease extends CommandBase {
@@ -199,11 +240,11 @@ export interface FailLease extends CommandBase {
   readonly error_code: string;
   readonly message: string;
   readonly retryable: boolean;
-  /** Whose fault the failure was; absent: the task's. */
+  /** What caused the failure. Defaults to the task. */
   readonly cause?: FailureCause | undefined;
   readonly lacks?: "memory" | undefined;
   readonly peak_memory_bytes?: number | undefined;
-  /** The router's `MACHINE_FAULT_WAIT_MS`; absent: the default. */
+  /** The router's `MACHINE_FAULT_WAIT_MS`. Defaults to one day. */
   readonly fault_wait_ms?: number;
 }
 export interface ReleaseLease extends CommandBase {
@@ -211,13 +252,19 @@ export interface ReleaseLease extends CommandBase {
   readonly lease_id: string;
   readonly worker_id: string;
 }
-/** Proposed by the leader. `missing`: not listed by its worker for a period; `timed-out`: `max_runtime_ms` exceeded. */
+/**
+ * Proposed by the leader to end a lease that its worker's heartbeats no longer list (`missing`), or that has
+ * exceeded `max_runtime_ms` (`timed-out`).
+ */
 export interface ExpireLease extends CommandBase {
   readonly type: "expire-lease";
   readonly lease_id: string;
   readonly reason: "missing" | "timed-out";
 }
-/** Proposed by the leader. Ignored if the worker has another `boot_id` by then. `dead` ends all leases of the worker. */
+/**
+ * Proposed by the leader when a worker's liveness changes. Marking it `dead` ends its leases. Ignored if the
+ * worker has since registered with a different `boot_id`.
+ */
 export interface SetWorkerState extends CommandBase {
   readonly type: "set-worker-state";
   readonly worker_id: string;
@@ -237,7 +284,7 @@ export interface AppendEvent extends CommandBase {
   readonly kind: string;
   /** Compact JSON text of the event as submitted. */
   readonly body: string;
-  /** Number of events to keep; absent: all. Older ones are deleted. */
+  /** How many events to retain. Older ones are deleted. If omitted, all are retained. */
   readonly retain?: number;
   readonly client_key?: ClientKey;
 }
@@ -248,22 +295,28 @@ export interface PruneEvents extends CommandBase {
 }
 interface TokenCommand extends CommandBase {
   readonly name: string;
-  /** The secrets of this name in the router's `TROIKA_TOKENS`. */
+  /** The secrets that `TROIKA_TOKENS` defines for this token name, as collected by the router. */
   readonly variable: readonly TokenSecret[];
   readonly credential?: Credential;
 }
-/** Adds a secret. A secret that the token has already changes nothing. */
+/** Adds a secret to a token. Does nothing if the token already has that secret. */
 export interface PutToken
   extends TokenCommand,
     Partial<Pick<TokenSecret, "role" | "circuits" | "expires_at">> {
   readonly type: "put-token";
   readonly sha256: string;
-  /** Rotates the token: its other secrets end after this time, and the new one has their rights by default. */
+  /**
+   * If set, rotates the token. Its other secrets expire after this long, and the new secret inherits their
+   * permissions by default.
+   */
   readonly overlap_ms?: number;
-  /** The secret is from `TROIKA_TOKENS`, so the name may have others. */
+  /**
+   * Set if the secret is being migrated from `TROIKA_TOKENS`, in which case the name may already have other
+   * secrets.
+   */
   readonly moved?: true;
 }
-/** Ends all secrets of a name. */
+/** Revokes all secrets of the named token. */
 export interface RevokeToken extends TokenCommand {
   readonly type: "revoke-token";
 }
@@ -271,39 +324,47 @@ export interface RevokeToken extends TokenCommand {
 export interface ExpireTokens extends CommandBase {
   readonly type: "expire-tokens";
 }
-/** One line of an export of another group. A line that was imported before changes nothing. */
+/** Imports one line of another cluster's export. Does nothing if the line has already been imported. */
 export interface ImportLine extends CommandBase {
   readonly type: "import-line";
   readonly export_id: string;
-  /** The number of the line, counted from 1. */
+  /** The 1-based line number. */
   readonly line: number;
   readonly item: ExportLine;
-  /** Only the line of a token has it. */
+  /** The caller's credential, included only when the line imports a token. */
   readonly credential?: Credential;
 }
-/** Registers a circuit. A repeat may change the URLs and texts of its definition, and nothing else. */
+/**
+ * Registers a circuit. Registering it again can update details such as its URLs and descriptions, but nothing
+ * that its digest covers.
+ */
 export interface PutCircuit extends CommandBase {
   readonly type: "put-circuit";
   readonly circuit: Required<Pick<CircuitRecord, "name" | "vk_hash" | "digest">> &
     Pick<CircuitRecord, "max_runtime_ms" | "capability">;
   readonly definition: CircuitDefinition;
-  /** Replaces the stored input list, if present. Rules before `inputLists` ignore it, as older code does. */
+  /**
+   * Replaces the stored input list, if present. Versions before `inputLists` ignore it, as older code does.
+   */
   readonly inputs?: InputList;
-  /** The artifacts, if some are in the store. */
+  /** The circuit's artifacts, if any of them are in the file store. */
   readonly files?: NamedFiles;
-  /** The router has found that the stored definition of the retired circuit has the same digest. */
+  /**
+   * Re-registers a retired circuit. The router sets this after checking that the stored definition has the
+   * same digest.
+   */
   readonly revives?: true;
 }
-/** Retires a circuit: it takes no new tasks from then on, and its open ones are finished. */
+/** Retires a circuit. It accepts no new tasks, but its open tasks still run to completion. */
 export interface RetireCircuit extends CommandBase {
   readonly type: "retire-circuit";
   readonly name: string;
 }
-/** Stops or resumes handing out the tasks of a circuit. */
+/** Pauses or resumes the assignment of a circuit's tasks. */
 export interface PauseCircuit extends CommandBase {
   readonly type: "pause-circuit";
   readonly name: string;
-  /** False for a circuit of the code, which has no record. */
+  /** False for a built-in circuit, which has no record. */
   readonly registered: boolean;
   readonly paused: boolean;
 }
@@ -314,23 +375,23 @@ export interface DescribeMember extends CommandBase {
   readonly location_hint: string;
 }
 
-/** Records where a replica is reached from now on. */
+/** Records a replica's new address. */
 export interface PutAddress extends CommandBase {
   readonly type: "put-address";
   readonly replica_id: string;
   readonly address: string;
 }
 
-/** Idempotent: a repeat with the same id, type and payload returns the first result. */
+/** Writes an operation. Retrying with the same ID, type and payload returns the original result. */
 export interface PutOperation extends CommandBase {
   readonly type: "put-operation";
   readonly operation: Pick<
     OperationRecord,
     "operation_id" | "type" | "payload_bytes" | "digest" | "schema_version" | "daemon_id" | "timestamp"
   > & { readonly payload: string };
-  /** The result is deleted after this time. */
+  /** How long the result is retained. */
   readonly ttl_ms: number;
-  /** The operation fails if its log entry has a later time. */
+  /** The operation fails if its log entry is timestamped after this time. */
   readonly not_after?: Instant;
 }
 
@@ -372,7 +433,7 @@ export type Command =
   | ImportLine;
 
 type Body<C> = C extends Command ? Omit<C, "v" | "id"> : never;
-/** A command without version and id. */
+/** A command without its version and ID. */
 export type CommandBody = Body<Command>;
 
 /** Index, term and time of a command's log entry. */

@@ -14,21 +14,22 @@ import type {
 import type { TokenRecord } from "./token-records.ts";
 
 /**
- * The records in an export, by the type of their lines. To export another kind, add it here; the compiler then asks how it is
- * read (`queries/export.ts`), validated (`api/exports.ts`) and imported (`apply/import.ts`).
+ * The records in an export, keyed by line type. To export another kind, add it here. The compiler will then
+ * require code to read it (`queries/export.ts`), validate it (`api/exports.ts`) and import it
+ * (`apply/import.ts`).
  */
 export interface ExportedRecords {
   /** A circuit is exported with its definition, if that is still stored. */
   circuit: CircuitRecord & { readonly definition?: CircuitDefinition; readonly inputs?: InputList };
   event: EventRecord;
-  /** The record of a file is exported without the file's bytes. */
+  /** A file's metadata. Its contents aren't part of the export. */
   file: FileRecord;
   history: HistoryRecord;
   operation: OperationRecord;
   pause: { readonly v: 1; readonly circuit: string };
-  /** A task that was retried, and whose failed children are still to be reopened. */
+  /** A retried task whose failed children haven't been reopened yet. */
   reopening: { readonly v: 1; readonly task_id: string };
-  /** The `sequence` of the last tasks of a circuit that have failed since its last proof. */
+  /** The sequence numbers of a circuit's most recently failed tasks since its last accepted proof. */
   streak: { readonly v: 1; readonly circuit: string; readonly tasks: readonly number[] };
   task: TaskRecord;
   token: Omit<TokenRecord, "log_index">;
@@ -36,7 +37,10 @@ export interface ExportedRecords {
 }
 export type RecordType = keyof ExportedRecords;
 
-/** One line of an export. The first has the type `export`, the last `end`; an export without an end is incomplete. */
+/**
+ * One line of an export. The first line has type `export`, and the last has type `end`. An export without an
+ * `end` line is incomplete.
+ */
 export type ExportLine =
   | {
       readonly type: "export";

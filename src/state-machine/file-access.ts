@@ -1,4 +1,7 @@
-/** Who may use a file. `TENANTS` makes no difference, and a file that a caller may not use is like one that does not exist. */
+/**
+ * Access control for files. It doesn't depend on `TENANTS`, and a file that the caller can't access is
+ * reported as not found.
+ */
 
 import {
   type FileRecord,
@@ -16,21 +19,26 @@ import { CIRCUITS, resultOf } from "./state/file-register.ts";
 import type { State } from "./state/state.ts";
 import type { ShownFile, TaskView } from "./views.ts";
 
-/** @param name the name that the request gives the file */
+/**
+ * Returns the error for a missing or inaccessible file.
+ *
+ * @param name The file's name in the request.
+ */
 export function fileNotFound(file_id: string, name?: string): Refused {
   const detail = `${name === undefined ? "" : `file ${name}: `}there is no file ${file_id} that this token may use. Its upload may be incomplete, or it may have been deleted because nothing used it`;
   return refused("file-not-found", detail);
 }
 
-/** The circuits that have this file as a key or program. */
+/** Returns the circuits that use this file as a key or program. */
 export function circuitsWith(state: State, { file_id, references }: FileRecord): readonly string[] {
   const circuits = references.some(([referrer]) => referrer === CIRCUITS) ? state.circuits.all() : [];
   return circuits.flatMap(({ name, files }) => (files?.includes(file_id) ? name : []));
 }
 
 /**
- * Tells whether the caller's limit to circuits admits the file. Ownership is not enough, because a token of the same name may have
- * had more circuits. A file from before rules 11 may know none of its users, and then only an upload under way admits it.
+ * Whether the token's circuit restrictions allow access to the file. Ownership isn't enough, because an
+ * earlier token with the same name may have covered more circuits. A file from before version 11 may not
+ * record what uses it, in which case access requires an active upload hold.
  */
 export function isWithinLimit(state: State, file: FileRecord, by: Caller | undefined): boolean {
   if (by?.circuits === undefined || file.references.length === 0) return true;
@@ -43,14 +51,17 @@ export function isWithinLimit(state: State, file: FileRecord, by: Caller | undef
   return false;
 }
 
-/** A result belongs to the owner of its task, and no longer to the prover that uploaded it. */
+/**
+ * Whether the caller owns the file. A result belongs to its task's owner rather than to the prover that
+ * uploaded it.
+ */
 function owns({ owner, references }: FileRecord, by: Caller | undefined): boolean {
   if (by === undefined) return true;
   const ofTasks = references.filter(([referrer]) => referrer !== CIRCUITS);
   return ofTasks.length === 0 ? owner === by.owner : ofTasks.some(([referrer]) => referrer === by.owner);
 }
 
-/** The tasks of the caller's circuits that are leased to its workers. */
+/** Yields the tasks leased to the caller's workers, restricted to circuits that the caller may use. */
 function* leasedTasks(state: State, by: Caller): Iterable<TaskRecord> {
   for (const worker of state.workers.all()) {
     if (worker.owner !== by.owner) continue;
@@ -68,11 +79,12 @@ export function leasedParents(state: State, by: Caller): ReadonlySet<string> {
   return new Set([...leasedTasks(state, by)].flatMap(parentIds));
 }
 
-/** Tells whether the file is the result of one of these parents. */
+/** Whether the file is the result of a parent of a task leased to the caller's workers. */
 function isLeasedResult(state: State, file: FileRecord, by: Caller): boolean {
   const parents = leasedParents(state, by);
   const named = (file.tasks ?? []).map(([task_id]) => task_id).filter((task_id) => parents.has(task_id));
-  // A file names only its newest tasks. They come first, because that saves reading the other parents.
+  // Check the tasks that the file lists first, which usually avoids reading the other parents. We still need
+  // the fallback, because a file lists only its newest tasks.
   return [...named, ...parents].some((task_id) => resultOf(state.task(task_id))?.file_id === file.file_id);
 }
 
@@ -81,7 +93,7 @@ export function uploadedBy(state: State, file_id: string, by: Caller | undefined
   return by === undefined || (file?.owner === by.owner && isWithinLimit(state, file, by)) ? file : undefined;
 }
 
-/** A file that the caller may list and delete, also while it is uploaded. */
+/** Returns the file if the caller may list and delete it, even if its upload is incomplete. */
 export function managedBy(state: State, file_id: string, by: Caller | undefined): FileRecord | undefined {
   const file = state.files.get(file_id);
   return file !== undefined && (by?.operator === true || owns(file, by)) && isWithinLimit(state, file, by)
@@ -89,7 +101,11 @@ export function managedBy(state: State, file_id: string, by: Caller | undefined)
     : undefined;
 }
 
-/** Returns the file if the caller may download it. @param prover whether the caller's token has the prover role */
+/**
+ * Returns the file if the caller may download it.
+ *
+ * @param prover Whether the caller's token has the prover role.
+ */
 export function readableBy(
   state: State,
   file_id: string,
@@ -108,7 +124,7 @@ export function readableBy(
     : undefined;
 }
 
-/** A file that the caller's tasks and circuits may refer to. */
+/** Returns a reference to the file if the caller may use it in tasks and circuits. */
 export function nameableBy(
   state: State,
   file_id: string,
@@ -119,7 +135,7 @@ export function nameableBy(
   return isWithinLimit(state, file, by) ? { file_id, sha256: file.sha256, bytes: file.bytes } : undefined;
 }
 
-/** Why a task or circuit cannot have these files; undefined if it can. */
+/** Returns an error if the caller's task or circuit can't reference one of these files. */
 export function namingRefusal(
   state: State,
   files: NamedFiles | undefined,
@@ -135,7 +151,7 @@ export function namingRefusal(
   return undefined;
 }
 
-/** The file that a completion names, with its hash and size. */
+/** Resolves the result file that a completion refers to, adding its hash and size. */
 export function resultNamed(state: State, proof: unknown, by: Caller | undefined): StoredReference | Refused {
   const file_id = String((proof as Partial<StoredReference> | null)?.file_id);
   const file = uploadedBy(state, file_id, by);
@@ -145,8 +161,8 @@ export function resultNamed(state: State, proof: unknown, by: Caller | undefined
 }
 
 /**
- * Hides the URLs and hashes of a task's files from other tokens: a URL can contain credentials, and a hash lets one test
- * guesses of a secret.
+ * Returns a task's files as the caller may see them. URLs are hidden because they can contain credentials.
+ * Hashes are hidden from other tokens, which could use them to check guesses at a private input.
  */
 export function shownFiles(task: TaskRecord, by: Caller | undefined): Pick<TaskView, "files" | "proof"> {
   const isOwn = by === undefined || by.operator || task.owner === by.owner;

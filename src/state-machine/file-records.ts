@@ -1,10 +1,16 @@
-/** Records and commands of files. The bytes are in a store outside the log (`src/files`). Times are those of log entries. */
+/**
+ * Record and command types for files. File contents are stored outside the log (see `src/files`). All times
+ * are log entry timestamps.
+ */
 import type { ParentResult } from "./graph-records.ts";
 import type { Owned } from "./owners.ts";
 
-/** The router breaks off the upload of a part after this time. */
+/** The router aborts a part upload that takes longer than this. */
 export const PART_MS_MAX = 15 * 60_000;
-/** A record has a tag for each part, so larger files have larger parts. */
+/**
+ * The maximum number of parts per file, because its record stores a tag for each. Larger files use larger
+ * parts.
+ */
 export const PARTS_MAX = 2_000;
 
 export interface FileContent {
@@ -18,7 +24,7 @@ export interface StoredReference extends FileContent {
 
 /** A file in the cluster's store, or one that provers download from elsewhere. */
 export type FileReference = (StoredReference | (FileContent & { readonly url: string })) & {
-  /** The file name extension for the prover. The state machine only stores it and hands it out. */
+  /** The file name extension for the prover. The state machine just passes it through. */
   readonly extension?: string | undefined;
 };
 
@@ -36,40 +42,52 @@ export type CheckResult = CheckProgress | "matches" | "differs";
 /** A file in the cluster's store. Its `owner` is the token that uploaded it. */
 export interface FileRecord extends StoredReference, Owned {
   readonly v: 1;
-  /** The record of a deleted file stays until the store certainly has no object of it. */
+  /** A deleted file keeps its record until we are sure that none of its objects remain in the store. */
   readonly state: "uploading" | "complete" | "deleted";
   readonly part_bytes: number;
-  /** For each part, the tag in the key of its object; "" while it is missing. */
+  /** The tag in each part's object key, or "" if the part hasn't been uploaded. */
   readonly parts: readonly string[];
-  /** Rises with every change of `parts` or `checked`. A check counts only for the revision that it has read. */
+  /**
+   * Incremented whenever `parts` or `checked` changes. A hash check applies only to the revision that it
+   * read.
+   */
   readonly revision: number;
   readonly checked?: CheckProgress;
-  /** A hold keeps a file that no task or circuit names yet. Each announcement adds one, and all holds end at `due`. */
+  /**
+   * The number of holds, which keep the file alive until a task or circuit references it. Each `open-file`
+   * adds one, and they all expire at `due`.
+   */
   readonly holds: number;
   /**
-   * The references to the file, counted by the owner of the referring tasks. The same bytes can be the result of tasks of
-   * several owners.
+   * Reference counts, grouped by the owner of the referencing tasks. Tasks with different owners can produce
+   * the same result file.
    */
   readonly references: readonly (readonly [referrer: string, count: number])[];
-  /** When its holds end or, once it is deleted, when the leader removes its objects. */
+  /** When the file's holds expire. For a deleted file, this is when the leader removes its objects. */
   readonly due: number;
-  /** From this time on, no upload of a part can begin. */
+  /** When the file stopped accepting new part uploads. */
   readonly closed_at?: number;
-  /** The newest of the tasks that refer to it, so that a refusal can name them. Older rules noted none. */
+  /**
+   * The newest tasks that reference the file, so that error messages can list them. Older versions didn't
+   * record these.
+   */
   readonly tasks?: readonly (readonly [task_id: string, referrer: string])[];
-  /** The tasks that refer to it, counted by circuit. Of those from before rules 11, only the ones in `tasks` are counted. */
+  /**
+   * The number of referencing tasks per circuit. Tasks from before version 11 are counted only if they were
+   * listed in `tasks`.
+   */
   readonly task_circuits?: readonly (readonly [circuit: string, count: number])[];
-  /** No task with a lower `sequence` is in `task_circuits`; absent: all tasks are. */
+  /** The lowest task `sequence` that `task_circuits` covers. Omitted if it covers all tasks. */
   readonly counted_from?: number;
-  /** The file is being uploaded, and counts only against the quota of its owner. */
+  /** Set while the file is being uploaded, during which it counts only against its owner's quota. */
   readonly unfinished?: true;
-  /** The file is deleted, but the store has failed to remove its objects. */
+  /** Set if the file was deleted, but the store failed to remove its objects. */
   readonly undeleted?: true;
 }
 
 export const NAMED_TASKS_MAX = 10;
 
-/** A file in a list. Tasks of other tokens count only for operators. */
+/** A file as shown in a listing. Other tokens' tasks are included only for operators. */
 export interface FileView extends StoredReference, Owned {
   readonly complete: boolean;
   readonly uploaded_bytes: number;
@@ -80,7 +98,7 @@ export interface FileView extends StoredReference, Owned {
   readonly circuits: readonly string[];
 }
 
-/** An entry of an index of files. */
+/** An entry in a secondary index of files. */
 export interface FilePointer {
   readonly v: 1;
   readonly file_id: string;
@@ -91,9 +109,9 @@ export interface FileAmount {
   readonly bytes: number;
 }
 
-/** The total of all files that are not deleted. */
+/** The total count and size of all files that haven't been deleted. */
 export interface FileUsage extends FileAmount {
-  /** The part of it that is still being uploaded, by token. */
+  /** The portion that is still being uploaded, by token. */
   readonly unfinished?: readonly (FileAmount & { readonly owner: string })[];
   /** The number of files that are marked `undeleted`. `error` is the store's last error for them. */
   readonly undeleted?: number;
@@ -101,16 +119,16 @@ export interface FileUsage extends FileAmount {
 }
 
 export type FileCommandBody =
-  /** Adds a hold on the caller's file with this content. A new file gets the id `file_id`. */
+  /** Adds a hold on the caller's existing file with this content, or creates a file with the ID `file_id`. */
   | {
       readonly type: "open-file";
       readonly file: StoredReference & Pick<FileRecord, "part_bytes">;
       readonly hold_ms: number;
       readonly limits: FileAmount;
-      /** A file with this content whose bytes the store has lost. */
+      /** The ID of an existing file that must not be reused, because the store has lost its contents. */
       readonly instead_of?: string;
     }
-  /** Records that the store has the object of a part, under this tag. */
+  /** Records that a part has been stored under this tag. */
   | { readonly type: "put-file-part"; readonly file_id: string; readonly part: number; readonly tag: string }
   | {
       readonly type: "check-file";
@@ -119,9 +137,12 @@ export type FileCommandBody =
       readonly result: CheckResult;
     }
   | { readonly type: "delete-file"; readonly file_id: string }
-  /** Ends one hold. After the last one, a file that nothing refers to stays for `keep_ms`. */
+  /** Releases one hold. After the last one is released, an unreferenced file is retained for `keep_ms`. */
   | { readonly type: "release-file"; readonly file_id: string; readonly keep_ms: number }
-  /** Proposed by the leader for files that were due at `began`. `emptied`: it has deleted all objects of the file since. */
+  /**
+   * Proposed by the leader after sweeping the files that were due at `began`. `emptied` means that the sweep
+   * deleted all of the file's objects.
+   */
   | {
       readonly type: "sweep-files";
       readonly began: number;
@@ -140,7 +161,7 @@ export interface FileOutcome {
   readonly state: FileRecord["state"];
   /** `check-file` sets this if it ignored the result, because the file has changed since it was read. */
   readonly outdated?: true;
-  /** `put-file-part` returns the tag that the part had before. */
+  /** The part's previous tag, if `put-file-part` replaced it. */
   readonly replaced?: string;
 }
 
@@ -151,7 +172,7 @@ export function partLength(
   return Math.min(part_bytes, bytes - part * part_bytes);
 }
 
-/** Returns the ids of the files that are in the cluster's store, each once. */
+/** Returns the unique IDs of those files that are in the cluster's store. */
 export function storedIds(files: Readonly<Record<string, object>> = {}): readonly string[] {
   return [
     ...new Set(Object.values(files).flatMap((file) => ("file_id" in file ? String(file.file_id) : []))),

@@ -1,53 +1,71 @@
-/** Records of tasks that wait for others. A child names its parents in `after`; these records lead the other way. */
+/**
+ * Record types for pipelines, in which tasks wait for other tasks. A child lists its parents in `after`, and
+ * these records provide the reverse mapping.
+ */
 
 export const PARENTS_MAX = 256;
-/** Bounds the records that go when a parent is deleted. */
+/**
+ * The maximum number of children per task, which limits how many records are removed when a parent is
+ * deleted.
+ */
 export const CHILDREN_MAX = 100_000;
-/** The most tasks that the view of a pipeline has. */
+/** The maximum number of tasks in a pipeline view. */
 export const PIPELINE_TASKS_MAX = 2_000;
 /** The capability that a worker needs for a task with parents. */
 export const PARENTS_CAPABILITY = "after";
 
-/** Task ids by the name of the file that has their result. */
+/** Parent task IDs, keyed by the file name under which the child receives each result. */
 export type Parents = Readonly<Record<string, string>>;
 
-/** A file of a lease that stands for the result of a parent. */
+/** A placeholder in a lease's files for the result of a parent task. */
 export interface ParentResult {
   readonly parent: string;
 }
 
-/** The first children of a parent, and its counts. Further children are in pages that have only `ids`. */
+/**
+ * One page of a parent's children. Only the first page includes the counts; later pages contain just `ids`.
+ */
 export interface ChildrenRecord {
   readonly v: 1;
   /** The ids of the children in order of arrival. A deleted child stays listed. */
   readonly ids: readonly string[];
   readonly total?: number;
-  /** The number of children that have not ended. They keep the parent from being deleted. */
+  /** The number of unfinished children. The parent can't be deleted while it has any. */
   readonly open?: number;
-  /** The parent has outlasted its retention, and has left the queue of ended tasks. */
+  /**
+   * Set if the parent has been kept past its retention period, and is no longer in the queue of finished
+   * tasks.
+   */
   readonly overdue?: true;
 }
 
-/** Work that `advance-tasks` does in slices. */
+/**
+ * A change that still has to be propagated through a pipeline. `advance-tasks` processes these steps in
+ * slices.
+ */
 export interface GraphStep {
   /**
-   * `ended`: the children of the task must learn of it. `retried`: its ancestors must be retried too. `reopened`: its failed children
-   * must be looked at again. `raised`: its open parents must get its priority.
+   * What to propagate:
+   *
+   * - `ended`: notify the task's children that it has finished.
+   * - `retried`: retry its ancestors too.
+   * - `reopened`: re-evaluate its failed children.
+   * - `raised`: raise its open parents to its priority.
    */
   readonly type: "ended" | "retried" | "reopened" | "raised";
   readonly task_id: string;
   readonly at: number;
 }
 
-/** The queue of steps, by the positions of its entries. */
+/** The head and tail positions of the step queue. */
 export interface GraphProgress {
   readonly oldest: number;
   readonly next: number;
-  /** The number of relatives that the first step has already updated. */
+  /** How many parents or children the step at the head of the queue has already processed. */
   readonly reached: number;
 }
 
-/** Returns the ids of a task's parents, each once. */
+/** Returns the unique IDs of a task's parents. */
 export function parentIds({ after }: { readonly after?: Parents }): readonly string[] {
   return after === undefined ? [] : [...new Set(Object.values(after))];
 }

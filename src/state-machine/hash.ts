@@ -1,4 +1,4 @@
-/** FNV-1a with the last mixing step of MurmurHash3, 32 bits. */
+/** A 32-bit FNV-1a hash, followed by the MurmurHash3 finalizer. */
 export function hash(text: string): number {
   let h = 0x811c9dc5;
   for (let at = 0; at < text.length; at++) h = Math.imul(h ^ text.charCodeAt(at), 0x01000193);

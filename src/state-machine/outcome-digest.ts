@@ -1,10 +1,10 @@
 /**
- * A digest of all outcomes up to a log entry. Replicas compare it to detect that their states differ. A change of its content
- * needs a new version of the rules (`rules.ts`). Messages for people are not included.
+ * A running digest of all outcomes up to a log entry. Replicas compare digests to detect divergence. Changing
+ * what it covers requires a new state machine version (`rules.ts`). Human-readable messages are excluded.
  */
 import type { Outcome } from "./outcomes.ts";
 
-/** The prime of FNV-1a. Digests that differ stay different while the outcomes are the same. */
+/** The FNV-1a prime. Once two digests differ, mixing in identical outcomes never makes them equal again. */
 const PRIME = 16_777_619;
 
 function mix(digest: number, value: number): number {

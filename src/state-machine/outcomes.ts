@@ -1,16 +1,24 @@
-/** The results of commands. Refusals have the codes of the HTTP API. */
+/**
+ * The result types of commands. A rejected command has a `refused` outcome, which uses the HTTP API's error
+ * codes.
+ */
 import type { FileOutcome, LeaseFiles } from "./file-records.ts";
 import type { AttemptRecord, Instant, OperationRecord, TaskRecord, ValuesCondition } from "./records.ts";
 import type { TokenSecret } from "./token-records.ts";
 
 /**
- * Says when a worker should start the proof of a lease. It is not part of the state: the leader adds it to each grant, and to each
- * answer to a heartbeat, because answers can be lost or overtake each other.
+ * Tells a worker when to start proving a lease. This isn't replicated state. The leader adds it to every
+ * grant and heartbeat response, because responses can be lost or reordered.
  */
 export interface StartAdvice {
-  /** The first of the worker's prefetched leases that is less urgent. */
+  /**
+   * The ID of the first less urgent lease that the worker has prefetched. This lease should start before it.
+   */
   readonly ahead_of?: string;
-  /** The circuit is paused or the worker drains, so a proof that has not begun must not begin. */
+  /**
+   * Set if the circuit is paused or the worker is draining. The worker must not start the proof if it hasn't
+   * already.
+   */
   readonly halted?: true;
 }
 
@@ -18,7 +26,7 @@ export interface StartAdvice {
 export interface LeaseGrant extends StartAdvice {
   readonly lease_id: string;
   readonly task_id: string;
-  /** Counts grants of the task from 1. */
+  /** The 1-based number of this lease among all leases of the task. */
   readonly attempt: number;
   readonly circuit: string;
   readonly input: unknown;
@@ -30,9 +38,12 @@ export interface LeaseGrant extends StartAdvice {
   readonly context?: string;
   readonly expected_values?: ValuesCondition;
   readonly granted_at: Instant;
-  /** Added by the leader when it answers; not part of the state. */
+  /** When the lease expires. The leader adds this to the response; it isn't replicated state. */
   readonly expires_at?: Instant;
-  /** Those of the circuit. The leader adds them too. */
+  /**
+   * The fingerprints of the circuit's witness calculators that have produced accepted proofs. Also added by
+   * the leader.
+   */
   readonly calculators?: readonly string[];
   readonly max_runtime_ms?: number;
 }
@@ -72,12 +83,15 @@ export interface Refused {
   readonly type: "refused";
   readonly code: RefusalCode;
   readonly detail: string;
-  /** Index of the entry that failed, with `command-failed`. */
+  /** For `command-failed`, the index of the log entry that failed. */
   readonly log_index?: number;
 }
 
 export interface EarlierDeadline {
-  /** The deadline of the task that answers a duplicate, or of a new task's open parent, if it is before the one that was asked for. */
+  /**
+   * The deadline of the existing task (for a duplicate) or of an open parent (for a new task), if it is
+   * earlier than the requested deadline.
+   */
   readonly earlier_deadline?: Instant;
 }
 
@@ -90,7 +104,7 @@ export interface Submitted extends EarlierDeadline {
 export interface BatchOutcome {
   readonly type: "batch-submitted";
   readonly items: readonly ({ readonly index: number } & Submitted)[];
-  /** The items that were refused; absent: none. */
+  /** The rejected items. Omitted if there are none. */
   readonly refused?: readonly ({ readonly index: number } & Pick<Refused, "code" | "detail">)[];
 }
 
@@ -99,13 +113,16 @@ export type Outcome =
   | BatchOutcome
   | FileOutcome
   | { readonly type: "tasks-changed"; readonly changed: number; readonly skipped: number }
-  /** A client cancelled or retried the task; `status` is the new one. */
+  /** A client canceled or retried the task. `status` is its new status. */
   | { readonly type: "task-changed"; readonly task_id: string; readonly status: TaskRecord["status"] }
   | {
       readonly type: "registered";
       readonly created: boolean;
       readonly leases: readonly LeaseGrant[];
-      /** The optional parts of the worker protocol that the rules in force have; absent: none. */
+      /**
+       * The optional worker protocol features that the current state machine version supports. Omitted if
+       * there are none.
+       */
       readonly features?: readonly string[];
     }
   /** `leases` is empty if there is no task or no free slot, or if the worker is draining. */
@@ -117,7 +134,7 @@ export type Outcome =
       readonly accepted_late: boolean;
       readonly leases: readonly LeaseGrant[];
     }
-  /** An attempt ended without a proof; `status` is the new one of its task. */
+  /** An attempt ended without a proof. `status` is the task's new status. */
   | {
       readonly type: "attempt-ended";
       readonly task_id: string;
@@ -125,30 +142,30 @@ export type Outcome =
       readonly attempt: AttemptRecord;
     }
   | { readonly type: "event-appended"; readonly seq: number; readonly log_index: number }
-  /** The first result under this operation id. */
+  /** The result of an operation. A duplicate returns the original result for its ID. */
   | {
       readonly type: "operation-applied";
       readonly operation_id: string;
       readonly state: OperationRecord["state"];
       readonly log_index: number;
       readonly term: number;
-      /** Why it failed. */
+      /** Why the operation failed. */
       readonly error?: string;
     }
-  /** Number of lines imported so far; `done`: all. */
+  /** The number of lines imported so far, and whether the import is complete. */
   | { readonly type: "imported"; readonly lines: number; readonly done: boolean }
   | { readonly type: "circuit-put"; readonly created: boolean }
-  /** After a rotation, `old_expires_at` is when the last of the older secrets ends. */
+  /** After a rotation, `old_expires_at` is when the last of the old secrets expires. */
   | ({ readonly type: "token-put"; readonly old_expires_at?: Instant } & Pick<
       TokenSecret,
       "role" | "circuits"
     >)
-  /** `variable`: one of the secrets was in `TROIKA_TOKENS` alone. */
+  /** `variable` is true if one of the revoked secrets was defined only in `TROIKA_TOKENS`. */
   | { readonly type: "token-revoked"; readonly variable: boolean }
   | { readonly type: "done" }
   | Refused;
 
-/** The detail can quote the request. It is cut, because 64 outcomes share one record. */
+/** Longer details are truncated, because they can quote the request and 64 outcomes share one record. */
 const DETAIL_CHARACTERS_MAX = 500;
 
 export function refused(code: RefusalCode, detail: string): Refused {
@@ -164,7 +181,11 @@ export function tokenEnded(): Refused {
   return refused("unauthorized", "the token was revoked, or has expired");
 }
 
-/** The message does not name the owner. @param instead an alternative for the caller */
+/**
+ * Returns the error for another token's record, without revealing its owner.
+ *
+ * @param instead An alternative action to suggest to the caller.
+ */
 export function notOwner(what: string, instead = ""): Refused {
   return refused(
     "not-owner",

@@ -16,7 +16,7 @@ export interface Caller {
 }
 
 export interface WithCaller {
-  /** Absent if no tokens are configured, and in commands that the leader proposes itself. */
+  /** The caller. Omitted if no tokens are configured, or if the leader proposed the command itself. */
   readonly by?: Caller;
 }
 
@@ -29,7 +29,7 @@ export function mayChange({ owner }: Owned, by: Caller | undefined): boolean {
   return by === undefined || by.operator === true || owner === undefined || owner === by.owner;
 }
 
-/** `*` in a pattern stands for any text. */
+/** Matches a name against a pattern in which `*` is a wildcard for any text. */
 function matches(pattern: string, name: string): boolean {
   const [first = "", ...middle] = pattern.split("*");
   const last = middle.pop();
@@ -48,7 +48,10 @@ export function mayUseCircuit(circuit: string, by: Pick<Caller, "circuits"> | un
   return by?.circuits?.some((pattern) => matches(pattern, circuit)) ?? true;
 }
 
-/** A token that is limited to circuits sees the records of these circuits. Of records without a circuit it sees only its own. */
+/**
+ * Whether the caller may see a record. A token that is limited to circuits sees only records of those
+ * circuits, plus its own records that have no circuit.
+ */
 export function maySee(
   record: Owned & { readonly circuit?: string | undefined },
   by: Caller | undefined,
@@ -63,7 +66,7 @@ export function maySee(
 const NAMES_MAX = 10_000;
 const names = new Map<string, string>();
 
-/** Returns one shared string for equal names, to save memory. */
+/** Interns an owner name to save memory. */
 export function sharedName(owner: string): string {
   const known = names.get(owner);
   if (known !== undefined) return known;
@@ -71,7 +74,10 @@ export function sharedName(owner: string): string {
   return owner;
 }
 
-/** The `owner` field of a new or changed record. An existing owner stays, even if an operator makes the change. */
+/**
+ * Returns the `owner` field for a new or updated record. An existing owner is preserved, even if an operator
+ * makes the change.
+ */
 export function ownedBy(by: Caller | undefined, before?: Owned): Owned {
   const owner = before?.owner ?? by?.owner;
   return owner === undefined ? {} : { owner: sharedName(owner) };

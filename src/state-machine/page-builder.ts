@@ -1,6 +1,9 @@
-/** Builds a page of a list with a limited number of items and bytes, because the leader's thread does this work. */
+/**
+ * Builds one page of a listing. Both the item count and the size are limited, because this work blocks the
+ * leader's thread.
+ */
 
-/** Limit for the JSON text of the items. A single item can be longer. */
+/** The maximum total JSON size of a page's items. A page with a single item may exceed it. */
 export const PAGE_BYTES_MAX = 512 * 1024;
 
 export class PageBuilder<Item> {
@@ -16,7 +19,7 @@ export class PageBuilder<Item> {
     return this.items.length >= this.#limit;
   }
 
-  /** Returns false if the item does not fit. */
+  /** Adds an item, or returns false if it doesn't fit. */
   add(item: Item): boolean {
     const characters = JSON.stringify(item).length;
     if (this.items.length > 0 && this.#characters + characters > PAGE_BYTES_MAX) return false;

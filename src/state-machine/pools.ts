@@ -1,4 +1,7 @@
-/** How people count: one pool is one machine, however many workers it registers, and a slot is one proof at a time. */
+/**
+ * Counts workers the way users think of them: a pool is one machine, however many workers it registers, and a
+ * slot runs one proof at a time.
+ */
 import type { WorkerRecord } from "./records.ts";
 
 type Named = Pick<WorkerRecord, "worker_id" | "labels">;
@@ -8,7 +11,10 @@ export interface SlotUse {
   readonly slots: number;
 }
 
-/** Places for prefetching do not count as slots. The leases beyond the slots only wait or are being delivered. */
+/**
+ * Returns a worker's busy and total slots. Prefetch capacity isn't counted, because those extra leases are
+ * only waiting or being delivered.
+ */
 export function slotUse(
   worker: { readonly max_concurrent_tasks: number; readonly prefetch?: number | undefined },
   leases: number,
@@ -21,8 +27,9 @@ export function slotUse(
 }
 
 /**
- * The workers of a pool's commands are called `<pool_id>.<circuit>`. Ids can have dots of their own, so the name alone is not enough.
- * Older pools lack the label `pool_id`.
+ * Whether the worker runs one of the pool's prover commands. Such workers are named `<pool_id>.<circuit>`,
+ * but IDs can contain dots too, so the prefix isn't enough. We also check the `pool_id` label, or the circuit
+ * name for older pools that don't set it.
  */
 export function isCommandOf(pool_id: string, worker: Named & Pick<WorkerRecord, "circuits">): boolean {
   const { worker_id, labels, circuits } = worker;
@@ -31,8 +38,8 @@ export function isCommandOf(pool_id: string, worker: Named & Pick<WorkerRecord, 
 }
 
 /**
- * Groups workers by the id of their pool, in the order of their first worker. A pool names its further workers `POOL.GROUP`, and gives all
- * the label `pool_id`. Most tokens cannot read labels, so without it the name decides.
+ * Groups workers by pool ID, in order of first appearance. A pool names its additional workers `POOL.GROUP`,
+ * and labels them all with `pool_id`. Most tokens can't read labels, so we fall back to the name.
  */
 export function byPool<Worker extends Named>(
   workers: readonly Worker[],

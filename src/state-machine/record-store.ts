@@ -1,6 +1,6 @@
 /**
- * The tables of records, and the synchronous interface through which the state machine reads and writes them. The host decides
- * which records are in memory and which only on disk.
+ * The record tables, and the synchronous interface through which the state machine reads and writes them. The
+ * replica's storage layer decides which records are kept in memory.
  */
 
 import type { FilePointer, FileRecord } from "./file-records.ts";
@@ -33,52 +33,60 @@ import type { TokenRecord } from "./token-records.ts";
 
 export interface RecordTypes {
   tasks: TaskRecord;
-  /** Large inputs, which are not part of the task's record. By task id. */
+  /** Large inputs, stored separately from their tasks and keyed by task ID. */
   inputs: InputRecord;
   workers: WorkerRecord;
   events: EventRecord;
   content: ContentRecord;
-  /** Idempotency keys: `scope + "\n" + key`, kept 24 h, and at most a million of them. */
+  /**
+   * Outcomes by idempotency key, in the form `scope + "\n" + key`. Up to a million are retained, for 24
+   * hours.
+   */
   keys: AnswerRecord;
-  /** Buckets of {@link KeyEntry} in order of arrival, by number. */
+  /** Idempotency keys in arrival order, in numbered buckets. */
   key_order: BucketRecord<KeyEntry>;
-  /** Buckets of tasks in the order in which they ended, by number. */
+  /** Finished tasks in the order in which they finished, in numbered buckets. */
   ended: BucketRecord<EndedEntry>;
   operations: OperationRecord;
-  /** Buckets of {@link OperationEntry} in order of their entries, by number. */
+  /** Operations in log order, in numbered buckets. */
   operation_order: BucketRecord<OperationEntry>;
-  /** Buckets of {@link SystemEventEntry}, by number. */
+  /** System events, in numbered buckets. */
   system_events: BucketRecord<SystemEventEntry>;
-  /** Pages of the work history, by their place in its ring. */
+  /** Pages of the work history, keyed by their position in its ring buffer. */
   history: HistoryRecord;
-  /** Buckets of command ids with their answers, kept 60 s, by number. */
+  /** Command IDs and their outcomes from the last 60 seconds, in numbered buckets. */
   commands: BucketRecord<CommandAnswer>;
   /** Registered circuits, by name. */
   circuits: CircuitRecord;
-  /** Definitions by the name of their circuit. They have their own table, because keys are too large to keep in memory. */
+  /**
+   * Circuit definitions by name. They have their own table, because verifying keys are too large to keep in
+   * memory.
+   */
   circuit_definitions: CircuitDefinitionRecord;
   files: FileRecord;
   /** An index of files by hash, size and owner. */
   file_contents: FilePointer;
-  /** An index of files by the instant at which they are due, and their id. */
+  /** An index of files by due time and ID. */
   file_dues: FilePointer;
-  /** Lists of children by the id of their parent. A further page has that id, a space and its number as key. */
+  /** Lists of children, keyed by parent ID. Additional pages use the key `<parent ID> <page number>`. */
   children: ChildrenRecord;
-  /** Buckets of {@link GraphStep}, by number. */
+  /** Pending pipeline propagation steps, in numbered buckets. */
   graph_steps: BucketRecord<GraphStep>;
   /** Current and former members, by replica id. */
   members: MemberRecord;
-  /** Addresses by replica id. Most replicas have none, because they are where the configuration says. */
+  /**
+   * Addresses by replica ID. Most replicas have no record here, because they use their configured address.
+   */
   addresses: AddressRecord;
   /** Location hints by node id. */
   locations: LocationRecord;
-  /** The secrets of tokens, by their hashes. */
+  /** Token secrets, keyed by hash. */
   tokens: TokenRecord;
-  /** One record, `meta`. Written by `takeChanges`, not by every command. */
+  /** A single record with the key `meta`. It is written by `takeChanges` rather than after every command. */
   meta: MetaRecord;
 }
 export type Table = keyof RecordTypes;
-/** Tables that are read in the order of their keys, which are ASCII. */
+/** Tables that can be scanned in key order. Their keys are ASCII. */
 export type OrderedTable = "files" | "file_dues";
 
 export interface RecordKey {
@@ -91,23 +99,26 @@ export interface ArrivalPlace {
   readonly task_id: string;
 }
 
-/** A task in order of arrival; undefined if it was deleted. An open task may be given as its index entry. */
+/**
+ * An entry in the arrival index. `task` is undefined if the task was deleted, and may be just an index entry
+ * if it is open.
+ */
 export interface Arrival {
   readonly sequence: number;
   readonly task: TaskRecord | OpenTask | undefined;
 }
 
-/** What scheduling needs of a task's failures. */
+/** A summary of a task's failures for the scheduler. */
 export interface Avoiding {
-  /** The key is equal for tasks that the same workers may take. */
+  /** Encodes which workers are excluded. Tasks with the same exclusions have the same key. */
   readonly key: string;
   readonly doubted?: true;
-  /** When the key changes. */
+  /** When the key next changes, for example because a backoff ends. */
   readonly step_at?: number;
   readonly queued_at?: number;
 }
 
-/** The fields of a waiting task that the state machine reads. Memory holds only these. */
+/** The subset of a waiting task's fields that the state machine keeps in memory. */
 export interface TaskIndexEntry
   extends Pick<
     TaskRecord,
@@ -125,25 +136,31 @@ export interface TaskIndexEntry
     | "takes_turns"
   > {
   readonly status: StatusIn<"waiting">;
-  /** What the task needs of a worker (`scheduling/needs.ts`); absent: nothing. */
+  /**
+   * The labels and capabilities that the task requires (see `scheduling/needs.ts`). Omitted if there are
+   * none.
+   */
   readonly needs?: string;
-  /** See `scheduling/avoidance.ts`; absent: the task avoids no worker. */
+  /** The task's worker exclusions (see `scheduling/avoidance.ts`). Omitted if there are none. */
   readonly avoiding?: Avoiding;
-  /** The workers that had a lease of the task. */
+  /** The workers that have leased the task. */
   readonly attempts: readonly Pick<AttemptRecord, "worker_id">[];
 }
 
-/** An open task: its whole record, or its index entry while it waits. */
+/** An open task, as either its full record or, while it is waiting, its index entry. */
 export type OpenTask = TaskRecord | TaskIndexEntry;
 
 export function isWhole(task: OpenTask): task is TaskRecord {
   return "blinding" in task;
 }
 
-/** What a search needs. The tasks that it rules out may be given like deleted ones, which saves reading or parsing them. */
+/**
+ * Prefilters for a search. The store may report tasks that they rule out as deleted, to avoid reading or
+ * parsing them.
+ */
 export interface TaskSearch<Place = ArrivalPlace> {
   readonly wanted?: (place: Place) => boolean;
-  /** Tells from the JSON text of a record whether it can match. */
+  /** Whether a record could match, judging by its JSON text. */
   readonly mayMatch?: (json: string) => boolean;
 }
 
@@ -155,24 +172,29 @@ export interface Records {
   /** Loads records that will be read soon, with one query. They need not exist. */
   prefetch(table: Table, keys: readonly string[]): void;
   put<T extends Table>(table: T, key: string, record: RecordTypes[T]): void;
-  /** `put` for a key that has no record. Saves the query for the old record. */
+  /** Like `put`, but for a key that is known to be new, which avoids looking up the old record. */
   add<T extends Table>(table: T, key: string, record: RecordTypes[T]): void;
   delete(table: Table, key: string): void;
-  /** The first `limit` keys after `after`; fewer only at the end. */
+  /** Returns the next `limit` keys after `after`. It returns fewer only at the end of the table. */
   keys(table: OrderedTable, after: string, limit: number): readonly string[];
   /**
-   * All records that the state machine reads at its start, in any order: `workers`, `circuits`, `members`, `tokens`, `commands`, and at least the
-   * open `tasks`.
+   * Returns the records that the state machine loads at startup, in any order: `workers`, `circuits`,
+   * `members`, `tokens`, `commands`, and at least the open `tasks`.
    */
   live<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]>;
-  /** All open tasks. Cheaper than `live`, because waiting tasks are given as their index entries. */
+  /**
+   * Returns all open tasks. This is cheaper than `live`, because waiting tasks are returned as index entries.
+   */
   openTasks(): Iterable<OpenTask>;
   /**
-   * Arrivals with a smaller `sequence` than `before` (default: all), newest first, read lazily. Deleted tasks may be included,
-   * so that the caller can limit the number of rows it reads.
+   * Lazily yields tasks, newest first, starting below the sequence number `before` if given. Deleted tasks
+   * may be included, so that the caller can limit how many rows it reads.
    */
   newestTasks(before?: number, search?: TaskSearch): Iterable<Arrival>;
-  /** Each place with its task, in order, read lazily with few queries. A waiting task may be given as its index entry. */
+  /**
+   * Looks up the task for each item, lazily, in order and in batches. A waiting task may be returned as its
+   * index entry.
+   */
   findTasks<Place extends { readonly task_id: string }>(
     places: Iterable<Place>,
     search?: TaskSearch<Place>,

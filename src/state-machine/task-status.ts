@@ -1,12 +1,15 @@
 /**
- * The statuses of a task. Code asks this table what a status means, or has a `Record<TaskStatus, …>` of its own, so that a new
- * status does not compile until it is handled everywhere.
+ * Task statuses and their properties. Other code either consults this table or defines its own
+ * `Record<TaskStatus, …>`, so that adding a status fails to compile until it is handled everywhere.
  */
 
 /** What a client can do with a task. */
 export type TaskAction = "cancel" | "retry" | "delete";
 
-/** `waiting`: memory holds only its index entry. `leased`: a worker holds it. */
+/**
+ * Groups statuses by lifecycle stage. A `waiting` task has only its index entry in memory, and a `leased`
+ * task is held by a worker.
+ */
 export type TaskPhase = "waiting" | "leased" | "ended";
 
 const STATUSES = {

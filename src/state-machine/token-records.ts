@@ -1,9 +1,15 @@
-/** The tokens that the cluster stores. Only hashes of secrets are known here. */
+/**
+ * Record types for the tokens that the cluster stores. The state machine sees only the hashes of their
+ * secrets.
+ */
 
-/** One secret of a token. A name has several during a rotation. */
+/** One of a token's secrets. A token has several during a rotation. */
 export interface TokenSecret {
   readonly name: string;
-  /** SHA-256 of the secret. A hash from `TROIKA_TOKENS` keeps the form that it has there (`hashedText`). */
+  /**
+   * The SHA-256 of the secret. A hash from `TROIKA_TOKENS` is stored in its original format (see
+   * `hashedText`).
+   */
   readonly sha256: string;
   readonly role: "submitter" | "prover" | "viewer" | "backup" | "operator";
   /** The token is limited to the circuits that match one of these patterns. */
@@ -13,21 +19,25 @@ export interface TokenSecret {
 
 export interface TokenRecord extends TokenSecret {
   readonly v: 1;
-  /** The secret was revoked or has expired, which is final. */
+  /** Set once the secret has been revoked or has expired. This is irreversible. */
   readonly ended?: true;
   /**
-   * `TROIKA_TOKENS` may still have the secret, so the record is never deleted. `variable`: the record was made only to end or rotate
-   * the secret. `moved`: the cluster has taken the secret over before.
+   * Set if the secret may still be listed in `TROIKA_TOKENS`, in which case this record is never deleted.
+   * `variable` means that the record was created only to revoke or rotate the secret, and `moved` means that
+   * the secret was migrated into the table.
    */
   readonly origin?: "variable" | "moved";
-  /** The entry that has changed the record last. */
+  /** The index of the log entry that last changed this record. */
   readonly log_index: number;
 }
 
-/** The secret with which a command was sent. A router accepts a revoked one for some seconds, so the state machine checks it again. */
+/**
+ * The secret that authorized a command. Routers may briefly accept a revoked secret, so the state machine
+ * checks it again.
+ */
 export interface Credential {
   readonly sha256: string;
-  /** The router has found the secret in the cluster's table, and not in its variable alone. */
+  /** Whether the router found the secret in the token table, rather than only in `TROIKA_TOKENS`. */
   readonly is_stored: boolean;
 }
 

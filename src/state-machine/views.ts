@@ -23,7 +23,7 @@ export interface HeartbeatResult {
   readonly leases: readonly (StartAdvice & {
     readonly lease_id: string;
     readonly directive: "continue" | "cancel" | "lost";
-    /** RFC 3339; absent for `cancel` and `lost`. */
+    /** When the lease expires, in RFC 3339 format. Omitted for `cancel` and `lost`. */
     readonly expires_at?: string;
     readonly max_runtime_ms?: number;
   })[];
@@ -31,23 +31,23 @@ export interface HeartbeatResult {
   readonly missing: readonly string[];
 }
 
-/** All conditions must apply. */
+/** Selects tasks that match all of the given conditions. */
 export interface TaskFilter {
-  /** The task has one of these. */
+  /** Matches tasks with any of these statuses. */
   readonly statuses?: readonly string[];
   readonly circuit?: string;
-  /** The worker, or one of this pool, has or had a lease of the task. */
+  /** Matches tasks that have been leased to this worker, or to any worker of the pool with this ID. */
   readonly worker_id?: string;
   readonly tag?: string;
-  /** The task has or had a lease. */
+  /** Matches tasks that have been leased at least once. */
   readonly attempted?: boolean;
   readonly created_before?: Instant;
   readonly created_after?: Instant;
 }
 
-/** All conditions must apply. */
+/** Selects workers that match all of the given conditions. */
 export interface WorkerFilter {
-  /** The worker has one of these. */
+  /** Matches workers in any of these states. */
   readonly states?: readonly string[];
   readonly circuit?: string;
 }
@@ -61,20 +61,23 @@ type Question =
   | ({ readonly type: "dependents" } & DependentsQuery)
   /** Reads the result of a task. `prover` says whether the caller's token has the prover role. */
   | { readonly type: "result"; readonly task_id: string; readonly prover: boolean }
-  /** Up to `limit` of these tasks that have ended or do not exist. */
+  /** Returns up to `limit` of these tasks that have finished or don't exist. */
   | { readonly type: "ended-tasks"; readonly task_ids: readonly string[]; readonly limit: number }
-  /** Lists tasks, the newest first. */
+  /** Lists tasks, newest first. */
   | (TaskFilter & {
       readonly type: "tasks";
       readonly limit: number;
       readonly cursor?: string;
-      /** A part of the task's id: see `idMatcher`. */
+      /** A partial task ID. See `idMatcher`. */
       readonly id?: string;
       /** The task's exact name. */
       readonly name?: string;
       readonly unmatched?: boolean;
     })
-  /** Ids of the tasks that the caller can cancel or retry. A task that changes between two pages may be in both. */
+  /**
+   * Lists the IDs of tasks that the caller can cancel, retry or delete. A task that changes between two pages
+   * may appear in both.
+   */
   | (TaskFilter & {
       readonly type: "changeable";
       readonly action: TaskAction;
@@ -82,9 +85,12 @@ type Question =
       readonly cursor?: string;
     })
   | { readonly type: "lease"; readonly lease_id: string }
-  /** The outcome of a batch or a single submission with this idempotency key. Checked before the statements of a repeat are computed. */
+  /**
+   * Looks up the outcome of a batch or single submission by idempotency key, so that the router doesn't
+   * recompute statements for a retried request.
+   */
   | { readonly type: "batch"; readonly client_key: ClientKey }
-  /** Lists workers in order of their ids. */
+  /** Lists workers, sorted by ID. */
   | (WorkerFilter & { readonly type: "workers"; readonly limit: number; readonly cursor?: string })
   | { readonly type: "worker"; readonly worker_id: string }
   /** Reads a file that the caller has uploaded or may read. `prover` says whether the caller's token has the prover role. */
@@ -94,13 +100,12 @@ type Question =
       readonly use: "upload" | "read";
       readonly prover: boolean;
     }
-  /** Lists the files that the caller may delete, in order of their ids. */
+  /** Lists the files that the caller may delete, sorted by ID. */
   | { readonly type: "files"; readonly limit: number; readonly cursor?: string }
   | { readonly type: "file-view"; readonly file_id: string }
   | ({ readonly type: "restore" } & RestoreQuery)
   /** Selects the files that the caller's tasks and circuits may refer to. */
   | { readonly type: "nameable-files"; readonly file_ids: readonly string[] }
-  /** Reads a registered circuit. */
   | { readonly type: "circuit"; readonly name: string; readonly inputs?: true }
   | { readonly type: "circuits"; readonly limit: number; readonly cursor?: string; readonly inputs?: true }
   /** Reads the key hashes of registered circuits. A circuit that needs a capability outside `capabilities` is left out. */
@@ -109,7 +114,10 @@ type Question =
       readonly names: readonly string[];
       readonly capabilities?: readonly string[] | "all";
     }
-  /** The steps from the one that includes `from` to the one that includes `to`; absent: from the oldest. */
+  /**
+   * Reads the work history from `from` through `to`. If `from` is omitted, starts at the oldest retained
+   * step.
+   */
   | {
       readonly type: "history";
       readonly step: HistoryRecord["step"];
@@ -132,15 +140,15 @@ export interface RestoreQuery {
 
 export interface RestoreView {
   readonly accepts_import: boolean;
-  /** Those of the `file_ids` that the cluster has never had, or has deleted. */
+  /** The requested file IDs that the cluster doesn't know or has deleted. */
   readonly unknown_files: readonly string[];
-  /** The import of this export is complete. */
+  /** Whether this export has been fully imported. */
   readonly is_imported: boolean;
-  /** Those of the `file_ids` that are complete. */
+  /** The requested files whose uploads are complete. */
   readonly files: readonly Pick<FileRecord, "file_id" | "sha256" | "bytes" | "part_bytes" | "parts">[];
 }
 
-/** Results by the type of the query; null if the record does not exist. */
+/** The result type of each query. Null means that the record doesn't exist. */
 export interface QueryAnswers {
   readonly task: TaskView | null;
   readonly relatives: Relatives | null;
@@ -160,7 +168,7 @@ export interface QueryAnswers {
   readonly restore: RestoreView;
   readonly "nameable-files": readonly StoredReference[];
   readonly circuit: CircuitView | null;
-  /** `paused`: the names of all paused circuits, also of built-in ones; absent: none. */
+  /** `paused` lists all paused circuits, including built-in ones. It is omitted if there are none. */
   readonly circuits: Page<CircuitView> & { readonly paused?: readonly string[] };
   readonly "circuit-keys": Readonly<Record<string, string>>;
   readonly history: HistoryView;
@@ -168,7 +176,10 @@ export interface QueryAnswers {
   readonly operations: OperationsPage;
 }
 
-/** `Record` without `Secrets`. A whole record is not assignable to this type, so it cannot be returned by mistake. */
+/**
+ * Omits the `Secrets` fields from `Record`. A full record isn't assignable to this type, so it can't be
+ * returned by mistake.
+ */
 type Without<Record, Secrets extends keyof Record> = Omit<Record, Secrets> & {
   readonly [Secret in Secrets]?: never;
 };
@@ -194,20 +205,20 @@ export interface Relatives {
 
 export interface PipelineStep
   extends Pick<TaskRecord, "task_id" | "name" | "circuit" | "status" | "after" | "failed_parent"> {
-  /** Only the leader knows it. */
+  /** The current attempt's progress, from 0 to 1. Only the leader reports it. */
   readonly progress?: number;
 }
 
 export interface Pipeline {
-  /** In order of submission. */
+  /** The pipeline's tasks, in submission order. */
   readonly steps: readonly PipelineStep[];
-  /** More tasks are connected than the steps. */
+  /** Whether the pipeline has more tasks than `steps` lists. */
   readonly truncated: boolean;
-  /** The step because of which the task has failed, or else the first one that ended without a result. */
+  /** The step that caused this task to fail, or else the first step that finished without a result. */
   readonly first_cause?: Pick<TaskRecord, "task_id" | "error">;
 }
 
-/** A parent, and the position of the first child that has not been looked at. */
+/** A search cursor: a parent, and the position of its first unvisited child. */
 interface UnreadChildren {
   readonly task_id: string;
   readonly position: number;
@@ -221,7 +232,7 @@ export interface DependentsQuery extends WithCaller {
 
 export interface Dependents {
   readonly found: readonly string[];
-  /** Where the search goes on. */
+  /** Where to resume the search. */
   readonly rest: readonly UnreadChildren[];
 }
 
@@ -231,11 +242,14 @@ export type TaskResult = Pick<TaskRecord, "task_id" | "circuit"> &
 export interface EndedTasks {
   readonly ended: readonly TaskView[];
   readonly not_found: readonly string[];
-  /** More of the tasks have ended or do not exist than the answer lists. */
+  /** Whether there are more finished or missing tasks than fit in this response. */
   readonly more: boolean;
 }
 
-/** `others`: number of matching tasks that belong to other owners; absent: none. */
+/**
+ * A page of task IDs for a bulk action. `others` counts matching tasks that belong to other owners, and is
+ * omitted if zero.
+ */
 export interface ChangeablePage extends Page<string> {
   readonly others?: number;
 }
@@ -260,7 +274,10 @@ type HiddenOfTask =
 export type TaskSummary = Without<TaskRecord, HiddenOfTask | "files" | "proof" | "public_values"> &
   WaitDetails &
   Progress & {
-    /** With the filter `worker_id`: how the last attempt of this worker ended. Absent while it lasts. */
+    /**
+     * When filtering by `worker_id`, the outcome of that worker's latest attempt. Omitted while it is still
+     * running.
+     */
     readonly worker_outcome?: AttemptOutcome;
   };
 
@@ -268,15 +285,17 @@ export type TaskSummary = Without<TaskRecord, HiddenOfTask | "files" | "proof" |
 export interface WaitDetails {
   /** The task's circuit is paused. */
   readonly paused?: true;
-  /** No worker of its circuit has what it needs. */
+  /** Set if none of the circuit's workers meets the task's requirements. */
   readonly unmatched?: true;
-  /** What the task waits for. Only open tasks have it. */
+  /** What the task is waiting for. Present only for open tasks. */
   readonly waiting?: Wait;
-  /** The limit of the circuit, where an open task has none of its own. */
+  /** An open task's effective time limit, which defaults to its circuit's. */
   readonly max_runtime_ms?: number;
 }
 
-/** What an open task can wait for. `api/waiting.ts` has the words for each. */
+/**
+ * The things that an open task can be waiting for. `api/waiting.ts` defines the user-facing text for each.
+ */
 export const WAITS = [
   "parents",
   "start-time",
@@ -298,22 +317,28 @@ export interface Wait {
   readonly for: (typeof WAITS)[number];
   /** The names of the parents that a blocked task waits for. */
   readonly parents?: readonly string[];
-  /** When the task is tried next, where a time decides that. */
+  /** When the wait ends, if it is time-based. */
   readonly until?: Instant;
-  /** The last attempt failed for this cause, and did not count. */
+  /** The cause of the last failure, if it didn't count toward `max_attempts`. */
   readonly fault?: Required<Pick<AttemptRecord, "worker_id" | "cause">> & Pick<AttemptRecord, "excused">;
-  /** The task went to the end of the queue, because stopping pools have interrupted its proof this many times. */
+  /**
+   * How many times pool shutdowns have interrupted the task. Present only if that has moved it to the back of
+   * the queue.
+   */
   readonly interruptions?: number;
-  /** What the worker that holds the task says. */
+  /** An explanation from the worker that holds the task. */
   readonly note?: string;
-  /** A worker that says why it cannot prove the circuit. */
+  /** The ID of a worker that has reported that it can't prove the circuit. */
   readonly unable?: string;
   /** The cluster has no live workers at all. */
   readonly no_workers?: true;
 }
 
 interface Progress {
-  /** Progress of the current attempt, from 0 to 1. Added by the leader when it answers; not part of the state. */
+  /**
+   * The current attempt's progress, from 0 to 1. The leader adds this to the response; it isn't replicated
+   * state.
+   */
   readonly progress?: number;
 }
 
@@ -328,30 +353,33 @@ export type TaskView = Without<Omit<TaskRecord, "files">, Exclude<HiddenOfTask, 
 export type ShownFile = Partial<StoredReference> & { readonly bytes: number; readonly url?: never };
 
 export type AttemptView = Without<AttemptRecord, "lease_id" | "boot_id"> & {
-  /** Number of the lease, from 1. */
+  /** The lease's 1-based number within its task. */
   readonly attempt: number;
 };
 
-/** A registered circuit. In lists, its definition lacks the key. */
+/** A registered circuit. Listings omit the verifying key from its definition. */
 export type CircuitView = Pick<CircuitRecord, "name" | "vk_hash" | "retired"> & {
   readonly paused?: true;
   /** Absent for a retired circuit whose definition is no longer stored. */
   readonly definition?: CircuitDefinition;
-  /** Present only if the query asks for it. Older routers would pass it on to programs that reject it. */
+  /**
+   * The circuit's inputs, included only on request, because older routers would forward the field to clients
+   * that reject it.
+   */
   readonly inputs?: InputList;
 };
 
 type Column = readonly number[];
 
-/** Each column has a number for each step, or is empty. */
+/** One circuit's time series. Each column contains one value per step, or is empty. */
 export interface CircuitHistory {
-  /** Absent in the columns that sum all other circuits. */
+  /** The circuit's name. Omitted for the series that aggregates all other circuits. */
   readonly circuit?: string;
   readonly submitted: Column;
   readonly completed: Column;
   readonly failed: Column;
   readonly lost: Column;
-  /** A column for each of `bounds_ms`, and one for longer times. */
+  /** Duration histograms, with one column for each of `bounds_ms` plus one for longer durations. */
   readonly waiting: readonly Column[];
   readonly proving: readonly Column[];
 }
@@ -377,15 +405,16 @@ export interface LeaseStanding {
   readonly outcome?: AttemptOutcome;
 }
 
-/** A lease with its task. It contains secrets, so it must not leave the coordinator. */
+/** A lease with its task. It contains secrets, so it must never leave the cluster. */
 export interface LeaseView {
   readonly task: TaskRecord;
   readonly attempt: AttemptRecord;
-  /** True while the lease is the task's current one. */
   readonly current: boolean;
 }
 
-/** `leases`: ids of the current ones, without their secret part. */
+/**
+ * A worker without its internal fields. `leases` lists its current lease IDs, with the secret part removed.
+ */
 export type WorkerView = Without<
   WorkerRecord,
   | "boot_id"
@@ -400,26 +429,34 @@ export type WorkerView = Without<
   | "streaks"
 > & {
   readonly leases: readonly string[];
-  /** The machine seems broken. The task and its error are absent if the caller may not see them. */
+  /**
+   * Set if the machine appears to be broken. The task and error are omitted if the caller may not see them.
+   */
   readonly failing?: {
     readonly failures: number;
-    /** So many of the failures were final errors; absent: none. */
+    /** How many of `failures` were non-retryable errors. Omitted if zero. */
     readonly final_errors?: number;
     readonly task_id?: string;
     readonly error?: string;
   };
-  /** The worker receives no doubted tasks until then, because this many in a row failed. */
+  /**
+   * Set while the worker is paused after `failures` consecutive failures. During the pause, it receives no
+   * tasks that have failed twice.
+   */
   readonly paused?: { readonly until: Instant; readonly failures: number };
-  /** Only the leader knows `heard_ms_ago` and `progress`. */
+  /** How long ago the worker was last heard from. Only the leader reports this and `progress`. */
   readonly heard_ms_ago?: number;
   /** The progress of each lease, from 0 to 1. */
   readonly progress?: Readonly<Record<string, number>>;
 };
 
-/** `PENDING`: appended. `REPLICATED`: stored by a majority. The state machine itself does not know these two. */
+/**
+ * An operation is `PENDING` once appended to the log, and `REPLICATED` once a quorum has stored it. The state
+ * machine itself never sees these two states.
+ */
 export type OperationState = "PENDING" | "REPLICATED" | OperationRecord["state"];
 
-/** `payload` is JSON text. */
+/** An operation as returned by queries, with `payload` as JSON text. */
 export type OperationView = Pick<
   OperationRecord,
   | "operation_id"
@@ -438,7 +475,7 @@ export type OperationView = Pick<
   readonly expires_at?: number;
 };
 export interface OperationsPage extends Page<OperationView> {
-  /** The cursor that stands for the applied index. It is present only after an import. */
+  /** The cursor that corresponds to the applied log index. Present only after an import. */
   readonly complete_to?: number;
 }
 
@@ -457,7 +494,7 @@ export interface Backlog {
 
 /** Limits that the leader enforces before it appends commands. */
 export interface Limits extends Backlog {
-  /** If set, no new records may be created, for this reason. */
+  /** If set, storage is full, and commands that create records are rejected with this message. */
   readonly full?: string | undefined;
 }
 
@@ -469,14 +506,14 @@ export interface CircuitCounts {
   /** Workers that are neither dead nor draining. */
   readonly provers: number;
   readonly paused?: true;
-  /** Waiting tasks with needs that none of these workers meets; absent: none. */
+  /** The number of waiting tasks whose requirements none of these workers meets. Omitted if zero. */
   readonly unmatched?: number;
-  /** The slots of these workers, without their places for prefetching. */
+  /** The total slots of these workers, excluding prefetch capacity. */
   readonly slots: number;
 }
 
 export interface Counts {
-  /** Tasks by status. Ended ones are still counted after they were deleted. */
+  /** The number of tasks by status. Finished tasks still count after they are deleted. */
   readonly tasks: Readonly<Record<TaskStatus, number>>;
   readonly workers: {
     readonly total: number;
@@ -485,13 +522,16 @@ export interface Counts {
     readonly dead: number;
   };
   /**
-   * `total`: slots of all workers that are not dead; a draining one counts only with the leases that it still holds.
-   * `used`: leases held. `available` = `total` − `used`.
+   * Lease capacity. `total` covers all live workers, counting only the remaining leases of those that are
+   * draining. `used` is the number of current leases, and `available` is the difference.
    */
   readonly capacity: { readonly total: number; readonly used: number; readonly available: number };
-  /** The pools with an active worker, and the slots of all workers that are not dead, without the places for prefetching. */
+  /**
+   * The number of pools with an active worker, and the total and busy slots of all live workers, excluding
+   * prefetch capacity.
+   */
   readonly fleet: { readonly pools: number; readonly slots: number; readonly busy: number };
-  /** Tasks that have not ended, and the bytes of their inputs. */
+  /** The number of open tasks, and the total size of their inputs. */
   readonly backlog: Backlog;
   /** Circuits that have waiting or leased tasks, or workers, or are paused, in any order. */
   readonly circuits: readonly CircuitCounts[];

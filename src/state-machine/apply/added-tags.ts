@@ -1,8 +1,14 @@
-/** A duplicate gives its tags to the task that answers it, so that a run finds all of its tasks by its tag. */
+/**
+ * Adds the tags of a duplicate submission to the existing task, so that searching for a run's tag finds all
+ * of its tasks.
+ */
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 
-/** A task keeps as many tags as one submission may have. The oldest are dropped, because users look for the newest run. */
+/**
+ * The maximum number of tags per task, which matches the limit for one submission. We drop the oldest tags
+ * first, because users usually search for their latest run.
+ */
 const TAGS_MAX = 16;
 
 export function addTags(state: State, task_id: string, given: TaskRecord["tags"]): void {

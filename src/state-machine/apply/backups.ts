@@ -1,10 +1,16 @@
-/** Backups report to the cluster. The reports are not exported, because a restored cluster has had no backup yet. */
+/**
+ * Stores the reports that backup jobs send to the cluster. Reports aren't exported, because a restored
+ * cluster hasn't been backed up yet.
+ */
 import type { ReportBackup } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
 import { BACKUP_REPORTS_MAX } from "../records.ts";
 import type { State } from "../state/state.ts";
 
-/** A report replaces the last one of its folder, so a frequent job pushes out no report of a rare one. */
+/**
+ * Records a backup. Only the latest report per backup directory is kept, so that a frequent job can't evict
+ * the report of an infrequent one.
+ */
 export function reportBackup(state: State, { folder_id, lacking_files }: ReportBackup): Outcome {
   const others = state.backups.filter((report) => report.folder_id !== folder_id);
   state.backups = [{ folder_id, time: state.now, lacking_files }, ...others].slice(0, BACKUP_REPORTS_MAX);

@@ -1,4 +1,7 @@
-/** The first task of each circuit that a worker can receive now. */
+/**
+ * Finds the candidates for a grant: the first queued task in each circuit that a given worker can take right
+ * now.
+ */
 
 import { firstByRules8 } from "../legacy/kept-retries.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
@@ -8,7 +11,10 @@ import type { Waiting } from "../scheduling/task-queue.ts";
 import type { State } from "../state/state.ts";
 import { LEASED_STATEMENT_BYTES, statementBytes } from "../state/statement-bytes.ts";
 
-/** Tasks past their deadline that one grant skips. The next `advance-tasks` command removes them. */
+/**
+ * The maximum number of tasks past their deadline to skip while looking for a candidate. The next
+ * `advance-tasks` command removes them.
+ */
 const EXPIRED_MAX = 500;
 
 export interface Candidate {
@@ -18,7 +24,10 @@ export interface Candidate {
   readonly task: TaskRecord;
 }
 
-/** Removes the candidates from the queue. `restore` puts back those that were not granted. */
+/**
+ * A worker's candidates, at most one per circuit. The constructor pops them from the queue, so call `restore`
+ * afterward to put back those that weren't granted.
+ */
 export class Candidates {
   readonly #state: State;
   readonly #worker: WorkerRecord;
@@ -35,7 +44,12 @@ export class Candidates {
     for (const circuit of circuits) if (!this.#by_circuit.has(circuit)) this.#fill(circuit);
   }
 
-  /** @param mayTake leaves out candidates before the doubted ones yield to the others */
+  /**
+   * Returns the eligible candidates. Depending on the worker, doubted tasks (those that have failed twice)
+   * may be withheld, or offered only if there is nothing else.
+   *
+   * @param mayTake A filter, applied before deciding whether to offer doubted tasks.
+   */
   all(mayTake: (candidate: Candidate) => boolean = () => true): readonly Candidate[] {
     const is_full = this.#state.tasks.leased_statement_bytes >= LEASED_STATEMENT_BYTES;
     const all = [...this.#by_circuit.values()].filter(
@@ -56,10 +70,10 @@ export class Candidates {
 
   readonly before = (a: Candidate, b: Candidate): boolean => this.#state.tasks.queue.before(a.entry, b.entry);
 
-  /** Grants the candidate. The next task of its circuit takes its place. */
+  /** Marks the candidate as granted, and replaces it with the next task of its circuit. */
   take({ circuit, entry }: Candidate): void {
     this.#state.tasks.queue.served(entry);
-    // A worker that fails task after task gets one doubted task for each pause.
+    // A worker that is paused after repeated failures receives only one doubted task per cooldown.
     if (entry.doubted && this.#worker.paused_until !== undefined) this.#doubted = "withheld";
     this.#by_circuit.delete(circuit);
     this.#fill(circuit);

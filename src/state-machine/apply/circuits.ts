@@ -1,4 +1,7 @@
-/** Circuits are registered and retired. Whether a key can be trusted was checked before the command was proposed. */
+/**
+ * Commands that register, retire and pause circuits. Verification keys have already been validated by the
+ * time a command is proposed.
+ */
 
 import type { PauseCircuit, PutCircuit, RetireCircuit, SubmitTask } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
@@ -11,10 +14,13 @@ import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 
-/** The limit for circuits that take tasks or have open ones. */
+/** The maximum number of circuits that accept tasks or still have open ones. */
 export const CIRCUITS_MAX = 1_000;
 export const TOO_MANY_CIRCUITS = `the cluster has reached its limit of ${CIRCUITS_MAX} active circuits: retire one that you no longer need`;
-/** This limit includes retired circuits, because each of them keeps about 500 bytes of memory forever. */
+/**
+ * The maximum number of circuit names. It includes retired circuits, because each one permanently uses about
+ * 500 bytes of memory.
+ */
 export const CIRCUIT_NAMES_MAX = 10_000;
 
 export function putCircuit(
@@ -59,7 +65,7 @@ function refusalIfFull(known: ReturnType<State["circuits"]["all"]>): string | un
   return defined < CIRCUITS_MAX ? undefined : TOO_MANY_CIRCUITS;
 }
 
-/** Retires a circuit. A circuit that is already retired stays as it is. */
+/** Retires a circuit. Does nothing if it is already retired. */
 export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   const circuit = state.circuits.get(name);
   if (circuit === undefined) return refused("circuit-unknown", `there is no circuit ${name}`);
@@ -70,7 +76,10 @@ export function retireCircuit(state: State, { name }: RetireCircuit): Outcome {
   return { type: "done" };
 }
 
-/** A paused circuit still accepts tasks, and proofs that have begun run to their end. */
+/**
+ * Pauses or resumes a circuit. A paused circuit still accepts submissions, and proofs that have already
+ * started are allowed to finish.
+ */
 export function pauseCircuit(state: State, { name, registered, paused }: PauseCircuit): Outcome {
   const is_served = !registered || state.circuits.get(name)?.digest !== undefined;
   const refusal = is_served ? undefined : circuitRefusal(state, { circuit: name, registered: true });
@@ -82,8 +91,9 @@ export function pauseCircuit(state: State, { name, registered, paused }: PauseCi
 }
 
 /**
- * Returns why a circuit takes no task now. The router's check is not enough, because it caches definitions.
- * A retry can store the detail in a task's `error`, so rewording it needs a new version of the rules.
+ * Returns an error if the circuit is unknown or retired. The router checks this too, but its cached
+ * definition may be stale. A retry can store the error's detail in a task's `error`, so rewording it requires
+ * a new state machine version.
  */
 export function circuitRefusal(
   { circuits }: State,
@@ -96,7 +106,9 @@ export function circuitRefusal(
   return refused("circuit-retired", `circuit ${name} was retired and takes no new tasks`);
 }
 
-/** Imports a circuit of another group. If the record is invalid, returns the reason and changes nothing. */
+/**
+ * Imports a circuit from an export. If the record is invalid, returns an error message and changes nothing.
+ */
 export function restoreCircuit(
   { circuits, files, rules }: State,
   record: ExportedRecords["circuit"],

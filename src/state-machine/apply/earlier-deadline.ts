@@ -1,11 +1,17 @@
-/** A submission never changes the deadline of a task that exists, so its answer says if that deadline can fail it early. */
+/**
+ * A submission never changes the deadline of an existing task, such as a duplicate or a parent. Instead, the
+ * response warns the client if that deadline is earlier than the one it requested.
+ */
 import type { EarlierDeadline } from "../outcomes.ts";
 import type { Instant } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 
-/** Finds the earliest deadline of those tasks that are open, if it is before the one that was asked for. */
+/**
+ * Returns the earliest deadline among the open tasks in `task_ids`, if it is earlier than the requested
+ * deadline.
+ */
 export function earlierDeadline(
   state: State,
   task_ids: readonly string[],

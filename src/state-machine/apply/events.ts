@@ -1,4 +1,4 @@
-/** The Critical events, in order. Old ones are deleted. */
+/** Stores `Critical` events in order, and prunes old ones. */
 
 import type { AppendEvent, EntryPlace, PruneEvents } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
@@ -6,9 +6,15 @@ import { ownedBy } from "../owners.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 
-/** Events that one log entry may delete. After the retention was reduced, several entries are needed. */
+/**
+ * The maximum number of events that one log entry deletes. If retention is reduced, catching up can take
+ * several entries.
+ */
 const PRUNED_AT_ONCE_MAX = 100;
-/** Bounds the text that one entry deletes, because an event is read before it is deleted and can have 1 MB. */
+/**
+ * Limits the total size of the events that one entry deletes, because each is read before deletion and can be
+ * up to 1 MB.
+ */
 const PRUNED_CHARACTERS_MAX = 4_000_000;
 
 export function appendEvent(
@@ -31,7 +37,10 @@ export function appendEvent(
   return { type: "event-appended", seq, log_index: index };
 }
 
-/** Appending also deletes old events, but it is refused while the storage is full. So the leader proposes this command. */
+/**
+ * Deletes events beyond the retention limit. Appending an event does this too, but appends are rejected while
+ * storage is full, so the leader needs a separate command.
+ */
 export function pruneEvents(state: State, { retain }: PruneEvents): Outcome {
   pruneUpTo(state, state.event_count - retain);
   return { type: "done" };

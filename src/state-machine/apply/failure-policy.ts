@@ -1,4 +1,7 @@
-/** Chooses what a failed attempt means under the rules in force. Old logs replay with the policies of `legacy/`. */
+/**
+ * Selects the policy for failed attempts by state machine version. Old logs are replayed with the policies in
+ * `legacy/`.
+ */
 
 import { afterFailureByRules9, recordFailureByRules9 } from "../legacy/failures.ts";
 import { recordFailureByRules8 } from "../legacy/worker-pauses.ts";
@@ -9,13 +12,19 @@ import { type AttemptEnd, mayGoOn, spends } from "../state/task-lifecycle.ts";
 import { afterFailure, type Fault, recordFailure } from "./failures.ts";
 
 interface FailurePolicy {
-  /** Whether the worker has announced its loss. Such a loss says nothing about the task, which may lose one worker more. */
+  /**
+   * Whether the attempt was lost while its worker was draining. That isn't the task's fault, so its limit on
+   * lost workers is raised by one.
+   */
   isAnnouncedLoss(state: State, worker_id: string, end: AttemptEnd): boolean;
-  /** Whether the two functions below apply to an attempt that has ended in any other way. */
+  /**
+   * Whether an attempt that wasn't an announced loss counts as a failure, in which case the two methods below
+   * apply.
+   */
   isFailure(end: AttemptEnd): boolean;
-  /** Decides which workers may take the pending task next, or ends it. */
+  /** Decides which workers may retry the pending task, or fails it. */
   afterFailure(state: State, pending: TaskRecord, attempt: AttemptRecord, fault: Fault): TaskRecord;
-  /** Counts the failure against its worker. `task` is as it was before the attempt ended. */
+  /** Counts the failure against its worker. `task` is the record from before the attempt ended. */
   recordFailure(state: State, task: TaskRecord, attempt: AttemptRecord, fault: Fault): void;
 }
 

@@ -1,4 +1,7 @@
-/** Files are announced, get their parts, are checked, and at last are swept from the store. */
+/**
+ * Commands for a file's lifecycle: opening an upload, adding parts, verifying the hash, and finally sweeping
+ * the file from the store.
+ */
 import type { Command } from "../commands.ts";
 import { fileNotFound, isWithinLimit, managedBy, uploadedBy } from "../file-access.ts";
 import { type FileOutcome, type FileRecord, PART_MS_MAX } from "../file-records.ts";
@@ -10,7 +13,10 @@ import type { State } from "../state/state.ts";
 
 type Of<Type extends Command["type"]> = Extract<Command, { readonly type: Type }>;
 
-/** This long after a file was closed, no upload of a part is under way, even if clocks differ and the store is slow. */
+/**
+ * How long after a file is closed we can assume that no part uploads are still in flight, allowing for clock
+ * skew and a slow store.
+ */
 export const SETTLED_AFTER_MS = 2 * PART_MS_MAX;
 export const SWEEP_AGAIN_MS = 60_000;
 
@@ -30,10 +36,11 @@ function revised({ checked: _, ...file }: FileRecord, change: Partial<FileRecord
 export function openFile(state: State, { file, hold_ms, limits, instead_of, by }: Of<"open-file">): Outcome {
   const due = state.now + hold_ms;
   const known = state.files.withContent({ ...file, ...ownedBy(by) });
-  // A hash alone must not give a limited token the file of another circuit, so it uploads the bytes itself.
+  // Reuse an existing file with the same content, unless it is outside the token's circuits. Knowing a hash
+  // must not grant access to another circuit's file, so such a token has to upload the bytes itself.
   if (known !== undefined && known.file_id !== instead_of && isWithinLimit(state, known, by))
     return put(state, { ...known, holds: state.files.holds(known) + 1, due });
-  // A very late repeat of this command must not revive its file.
+  // A very late duplicate of this command must not recreate its file.
   if (state.get("files", file.file_id) !== undefined) return fileNotFound(file.file_id);
   const full = limitRefusal(state.files.usage, { ...file, ...ownedBy(by) }, limits);
   if (full !== undefined) return full;
@@ -56,7 +63,8 @@ export function putFilePart(state: State, { file_id, part, tag, by }: Of<"put-fi
   const file = uploadedBy(state, file_id, by);
   const replaced = file?.parts[part];
   if (file === undefined || replaced === undefined) return fileNotFound(file_id);
-  // A repeat succeeds and replaces nothing. Otherwise the router would delete the object that the file still uses.
+  // A duplicate must not report the part as replaced, or the router would delete an object that the file
+  // still uses.
   if (replaced === tag) return outcomeOf(file);
   if (file.state === "complete")
     return refused("file-complete", `file ${file_id} is already complete, and can't be changed`);
@@ -113,7 +121,10 @@ export function sweepFiles(state: State, { began, files, error }: Of<"sweep-file
   return { type: "done" };
 }
 
-/** Imports a file of another group with its references. If the record is invalid, returns the reason and changes nothing. */
+/**
+ * Imports a file record and its references from an export. If the record is invalid, returns an error message
+ * and changes nothing.
+ */
 export function restoreFile(state: State, file: FileRecord): string | undefined {
   const { file_id, bytes, part_bytes, parts } = file;
   if (state.get("files", file_id) !== undefined) return `file ${file_id} was already imported`;

@@ -1,6 +1,7 @@
 /**
- * Stores the first outcome of each command, so that a repeat changes nothing: by command id for 60 s, for repeats of the router,
- * and by idempotency key for a day, for repeats of clients. Of leases only the ids are stored; inputs are read from the tasks.
+ * Caches the outcome of each command, so that a retry returns the original result and changes nothing.
+ * Outcomes are kept by command ID for 60 seconds, to cover the router's retries, and by idempotency key for a
+ * day, to cover clients' retries. For leases, we store only the IDs and read the inputs from the tasks again.
  */
 
 import type { ClientKey, Command, EntryPlace } from "../commands.ts";
@@ -15,14 +16,20 @@ export const COMMAND_MS = 60_000;
 export const COMMANDS_MAX = 100_000;
 export const KEY_MS = 24 * 3_600_000;
 export const KEYS_MAX = 1_000_000;
-/** An outcome with more tasks or leases gets a record of its own. 64 outcomes of large batches would have megabytes. */
+/**
+ * An outcome with more than this many tasks or leases is stored in its own record. Otherwise, a bucket of 64
+ * large batch outcomes would grow to megabytes.
+ */
 const NAMED_MAX = 16;
-/** Buckets that one log entry may delete. After a long pause, a million keys could expire at once. */
+/**
+ * The maximum number of buckets that one log entry deletes. After a long idle period, a million keys could
+ * expire at the same time.
+ */
 const EXPIRED_BUCKETS_MAX = 8;
 
 export interface Applied {
   readonly outcome: Outcome;
-  /** The first outcome, returned again because a client repeated its idempotency key. */
+  /** True if this is a cached outcome, returned because the client retried with the same idempotency key. */
   readonly replayed: boolean;
 }
 
@@ -33,7 +40,10 @@ type StoredOutcome =
 
 export class IdempotencyCache {
   readonly #state: State;
-  /** Positions of the outcomes in the ring log, by command id. The outcomes themselves are rarely needed. */
+  /**
+   * Maps each command ID to its outcome's position in the ring. Outcomes are rarely needed, so they are read
+   * on demand.
+   */
   readonly #commands = new Map<string, number>();
   readonly #command_ring: Ring<CommandAnswer>;
   readonly #key_ring: Ring<KeyEntry>;
@@ -57,7 +67,10 @@ export class IdempotencyCache {
     return oldestTimeIfFull === undefined ? KEY_MS : Math.min(KEY_MS, this.#state.now - oldestTimeIfFull);
   }
 
-  /** Deletes old outcomes, by the time of the current log entry. After a long pause, several entries are needed. */
+  /**
+   * Deletes outcomes that have expired as of the current log entry. After a long idle period, catching up
+   * takes several entries.
+   */
   expire(): void {
     const { now, rules } = this.#state;
     const buckets_max = rules >= RULE.boundsPruning ? EXPIRED_BUCKETS_MAX : Number.POSITIVE_INFINITY;
@@ -84,7 +97,12 @@ export class IdempotencyCache {
     return { outcome: { type: "refused", code: "idempotency-key-reused", detail }, replayed: false };
   }
 
-  /** `client_key`: the idempotency key to store with the outcome; absent if the key is already stored. */
+  /**
+   * Caches a command's outcome.
+   *
+   * @param client_key The idempotency key to store with the outcome. Undefined if there is none, or if it is
+   *   already stored.
+   */
   remember(command: Command, applied: Applied, place: EntryPlace, client_key: ClientKey | undefined): void {
     const { now } = this.#state;
     const outcome = store(applied.outcome);
@@ -118,7 +136,7 @@ export class IdempotencyCache {
   }
 }
 
-/** Commands that change nothing if they are applied twice. Their outcomes are not stored. */
+/** Commands that are safe to apply twice, so their outcomes don't need to be cached. */
 const REPEATS_HARMLESSLY: ReadonlySet<Command["type"]> = new Set([
   "start-leases",
   "expire-lease",

@@ -1,4 +1,7 @@
-/** Keeps a worker from loading a key for a task that a worker with the key loaded will begin sooner. */
+/**
+ * Avoids unnecessary key loads by leaving a task to a worker that already has the key loaded and can start it
+ * sooner.
+ */
 import type { ChangeCosts } from "../commands.ts";
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -7,7 +10,7 @@ import { changeMs } from "../scheduling/fair-share.ts";
 import { needsOf } from "../scheduling/needs.ts";
 import type { State } from "../state/state.ts";
 
-/** A worker that asks for tasks, and what a change of circuit costs it. */
+/** A worker that is pulling tasks, along with its cost of switching circuits. */
 export interface Asking {
   readonly worker: WorkerRecord;
   readonly change_ms: ChangeCosts | undefined;
@@ -15,9 +18,11 @@ export interface Asking {
 }
 
 /**
- * Whether the workers that prove the task's circuit will have begun all its tasks before this one has loaded the key. A proof that
- * is overdue by more than that load is not counted on, so a wrong estimate costs little.
- * @param prefetches whether this worker would first finish another proof
+ * Whether to leave the task to the workers that are already proving its circuit, because they are expected to
+ * start all of its tasks before this worker could load the key. We ignore proofs that are overdue by more
+ * than the load time, which limits the cost of a wrong estimate.
+ *
+ * @param prefetches Whether this worker would have to finish another proof first.
  */
 export function leavesToLoaded(
   state: State,
@@ -30,7 +35,8 @@ export function leavesToLoaded(
   if (state.rules < RULE.sparesKeyLoads || load_ms === 0 || usual_ms === undefined) return false;
   const own_ms = load_ms + (prefetches ? usual_ms : 0);
   let unstarted = state.tasks.queue.by_circuit.get(circuit);
-  // This estimate saves reading all leases. The worker's own prefetched tasks are not for the others.
+  // Try a cheap estimate before reading every lease. It excludes this worker's own prefetched tasks, which
+  // the others won't have to prove.
   const { prefetched, leased } = state.tasks;
   const waiting = state.rules >= RULE.countsPrefetchedForLoads ? prefetched.by_circuit.get(circuit) : 0;
   const ahead = unstarted + Math.max(0, waiting - state.capacity.leases(worker.worker_id).size);
@@ -56,13 +62,19 @@ export function leavesToLoaded(
   return slot_ms !== undefined && slot_ms + Math.floor(before / slots) * usual_ms < own_ms;
 }
 
-/** Whether a failed task in the circuit's queue needs this worker to load the key, because the workers that have it may be unable to prove it. */
+/**
+ * Whether this worker should load the key anyway, because the circuit has a failed task waiting that the
+ * workers with the key may be unable to prove.
+ */
 export function loadsForRetry(state: State, { worker, now }: Asking, circuit: string): boolean {
   if (state.rules < RULE.loadsForRetries) return false;
   return state.tasks.queue.hasRetryFor(circuit, now, worker, doubtedFor(worker, now) !== "withheld");
 }
 
-/** {@link leavesToLoaded} for a free slot and many tasks. Each answer reads the whole fleet, so tasks that are alike share one. */
+/**
+ * Returns a memoized {@link leavesToLoaded} for checking many tasks against a free slot. Each check scans the
+ * whole fleet, so equivalent tasks share a result.
+ */
 export function leavingCheck(state: State, asking: Asking): (task: TaskRecord) => boolean {
   const answers = new Map<string, boolean>();
   return (task) => {

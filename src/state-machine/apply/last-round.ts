@@ -1,6 +1,9 @@
 /**
- * Failures that spend no attempt could repeat forever. So a task counts its failing time, and then has a last round, in which each online
- * worker tries it once more. This file also bounds the memory for the workers that have failed a task.
+ * Prevents endless retries of a task whose failures don't count toward `max_attempts`. Once the task has been
+ * failing for `MACHINE_FAULT_WAIT_MS`, it enters a "last round", in which every online worker tries it once
+ * more. If they all fail, so does the task.
+ *
+ * This file also limits the memory used to track which workers have failed each task.
  */
 import type { Failing, FailureCause, Instant, TaskRecord, WorkerFailure } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -9,22 +12,37 @@ import type { State } from "../state/state.ts";
 import { type AttemptEnd, BACKOFF_MAX_MS, spends } from "../state/task-lifecycle.ts";
 
 const HOUR_MS = 3_600_000;
-/** A gap between two failures counts for at most the wait divided by this, so that time without workers counts little. */
+/**
+ * The gap between two failures counts for at most the fault wait divided by this number, so that time without
+ * any workers adds little to a task's failing time.
+ */
 const GAPS_PER_WAIT = 10;
 const FAILED_WORKERS_MAX = 128;
-/** A last round remembers more of the workers that it has awaited, because 50 machines can run a pool for each of 8 GPUs. */
+/**
+ * A task remembers more failed workers during its last round. This covers, for example, 50 machines with 8
+ * GPUs each and one pool per GPU.
+ */
 const ROUND_WORKERS_MAX = 512;
-/** Bounds the keys of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a failure cannot be refused. */
+/**
+ * Limits the total size of the queue keys that record which workers each waiting task excludes. An entire
+ * backlog can fail on an entire fleet, and we can't reject failure reports.
+ */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
-/** This many last rounds go on beyond that bound, so that tasks still end. */
+/** This many last rounds may continue even above `AVOIDANCE_BYTES_MAX`, so that tasks still finish. */
 const ROUNDS_MIN = 64;
 
-/** The most that one failure adds to a task's failing time. A backoff counts in full, or a short wait would take ten of them. */
+/**
+ * Returns the maximum that one failure adds to a task's failing time. A backoff always counts in full;
+ * otherwise, even a short fault wait would take ten backoffs to elapse.
+ */
 export function longestGap(wait_ms: number): number {
   return Math.max(BACKOFF_MAX_MS, Math.floor(wait_ms / GAPS_PER_WAIT));
 }
 
-/** Adds the gap since the last free failure. When the sum reaches the wait, the last round begins, in which all workers try again. */
+/**
+ * Adds the time since the previous uncounted failure to the task's failing time. Once the total reaches
+ * `wait_ms`, starts the last round.
+ */
 export function withFailingTime(
   state: State,
   failing: Failing,
@@ -33,7 +51,8 @@ export function withFailingTime(
 ): Failing {
   const { now } = state;
   if (failing.failed_at === undefined) {
-    // A task has failing time here only if a loss has postponed its round. Half of the wait then remains.
+    // `failing_ms` is already set only if an earlier round was postponed, for example by a lost worker. In
+    // that case, the task must fail for another half of the wait.
     const kept = failing.failing_ms && { failing_ms: Math.min(failing.failing_ms, Math.floor(wait_ms / 2)) };
     return { ...failing, failed_at: now, ...kept };
   }
@@ -48,13 +67,19 @@ export function withFailingTime(
   return { ...timed, transient_ms: (failing.transient_ms ?? 0) + gap_ms };
 }
 
-/** Returns undefined if the round must wait for memory. Rounds begin only in half of the room, or they would displace each other forever. */
+/**
+ * Returns the start time for a new round, or undefined if memory is too low. Rounds start only while less
+ * than half of the budget is in use, or they would keep evicting each other.
+ */
 function roundStart(state: State, wait_ms: number): Instant | undefined {
   if (state.rules < RULE.exactRounds) return roundStartByRules12(state.now, isFull(state), wait_ms);
   return usedRoom(state) < 1 / 2 ? state.now : undefined;
 }
 
-/** The time is part of the task's key. When keys take too much memory, it is rounded up so that tasks share it, and await more workers. */
+/**
+ * Returns a round's start time up to version 12. The time is part of the task's queue key, so when memory is
+ * low, we round it up to let tasks share keys. The round then waits for more workers.
+ */
 function roundStartByRules12(now: Instant, is_full: boolean, wait_ms: number): Instant {
   const step_ms = is_full ? Math.max(HOUR_MS, wait_ms) : 1;
   return Math.ceil(now / step_ms) * step_ms;
@@ -64,14 +89,15 @@ function isFull({ tasks }: State): boolean {
   return tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
 }
 
-/** The share of the room for last rounds that is in use. */
+/** Returns the fraction of the last-round budget that is in use. */
 function usedRoom({ tasks: { queue } }: State): number {
   return Math.min(queue.retry_bytes / AVOIDANCE_BYTES_MAX, queue.rounds / ROUNDS_MIN);
 }
 
 /**
- * While memory is short, a task remembers only the worker that has just failed it. A last round that forgot a worker could not tell when
- * all have tried, so it either keeps them all or is postponed. The same holds if it awaits more workers than a task can remember.
+ * Enforces the memory limit: when memory is low, a task remembers only the worker that just failed it. This
+ * postpones any last round, which could no longer tell when every worker has tried. The same happens if a
+ * round involves more workers than a task can remember.
  */
 export function withinBound(state: State, failing: Failing, worker_id: string): Failing {
   if (state.rules < RULE.exactRounds || hasRoom(state, failing)) return failing;
@@ -91,13 +117,19 @@ function keeping(failing: Failing, kept: readonly WorkerFailure[]): Failing {
   return { ...failing, workers: kept, ...(forgot && { forgot }) };
 }
 
-/** The lost worker may have been the only good one, and its replacement joins too late for this round. So the task waits for another one. */
+/**
+ * Postpones the task's last round, if it has started. This is needed when a worker is lost: it may have been
+ * the only healthy one, and its replacement would join too late to take part.
+ */
 export function withoutRound(failing: Failing): Failing {
   const { overdue_at, forgot: _f, failed_at: _a, transient_ms: _t, ...postponed } = failing;
   return overdue_at === undefined ? failing : postponed;
 }
 
-/** Only transient failures count toward the second wait, because unfit machines would otherwise use it up during a long round. */
+/**
+ * Whether the task has been failing for a second full wait during its last round. Only transient failures
+ * count, because broken machines would otherwise use up that time during a long round.
+ */
 export function hasWaitedTwice(
   { rules }: State,
   { failing_ms = 0, transient_ms = 0 }: Failing,
@@ -106,7 +138,10 @@ export function hasWaitedTwice(
   return rules < RULE.exactRounds ? failing_ms >= 2 * wait_ms : transient_ms >= wait_ms;
 }
 
-/** Whether the last round needs to remember the failure: the round awaited this worker, and does so no longer. */
+/**
+ * Whether the last round must remember this failure, because it was the final try of a worker that the round
+ * was waiting for.
+ */
 function settlesRound({ workers }: State, { overdue_at }: Failing, one: WorkerFailure): boolean {
   const worker = workers.get(one.worker_id);
   if (overdue_at === undefined || worker === undefined || worker.state === "dead") return false;
@@ -128,7 +163,10 @@ export function withWorker(state: State, failing: Failing, own: WorkerFailure): 
   return keeping(failing, withOwn(Math.max(FAILED_WORKERS_MAX - 1, needed)));
 }
 
-/** Workers that joined during the round do not count, because machines with ever new ids would keep the task open for ever. */
+/**
+ * Whether every online worker has failed the task in its last round. Workers that joined during the round are
+ * ignored, or machines that keep registering under new IDs would keep the task open forever.
+ */
 export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wait_ms: number): boolean {
   const { overdue_at, forgot } = failing;
   if (overdue_at === undefined) return false;
@@ -144,8 +182,9 @@ export function isRoundOver(state: State, task: TaskRecord, failing: Failing, wa
 }
 
 /**
- * A task's last attempt is kept from the workers that have spent its others. A task that has had to forget one of them cannot do that,
- * so it keeps its last attempt, and ends through a last round.
+ * Excuses a failure that would use the task's last attempt, if the task has had to forget a worker that used
+ * an earlier one. We normally withhold the last attempt from such workers, but can't once they are forgotten.
+ * The task then fails through a last round instead.
  */
 export function sparingLastAttempt({ rules }: State, task: TaskRecord, end: AttemptEnd): AttemptEnd {
   if (rules < RULE.exactRounds || !task.failing?.forgot || task.attempts_spent + 1 < task.max_attempts)

@@ -1,4 +1,7 @@
-/** The members of the group, from the configurations in the log. Records of removed replicas stay, because ids are not reused. */
+/**
+ * Tracks cluster membership from the Raft configurations in the log. Records of removed replicas are
+ * retained, because IDs are never reused.
+ */
 
 import type { DescribeMember, EntryPlace, PutAddress } from "../commands.ts";
 import type { Outcome } from "../outcomes.ts";
@@ -9,7 +12,7 @@ import type { State } from "../state/state.ts";
 
 /** A member of a configuration. */
 export interface MemberRole {
-  /** Never reused. A replica that lost its storage gets a new id. */
+  /** A unique ID that is never reused. A replica that loses its storage gets a new one. */
   readonly replica_id: string;
   readonly node_id: string;
   readonly role: "voter" | "learner";
@@ -52,7 +55,10 @@ export class MemberRegister {
     return this.#index;
   }
 
-  /** Applies the configuration at `index`; the first one has index 0. An index that was applied before changes nothing. */
+  /**
+   * Applies the configuration at log index `index`, which is 0 for the initial one. Does nothing if that
+   * index has already been applied.
+   */
   configure(members: readonly MemberRole[], index: number): readonly MemberChange[] {
     if (index <= this.#index) return [];
     this.#index = index;
@@ -72,7 +78,7 @@ export class MemberRegister {
       if (listed.has(replica_id) || record.role === "removed") continue;
       this.#put({ ...record, role: "removed", log_index: index });
       changes.push({ type: "removed", node_id, replica_id });
-      // A replica that was replaced still takes part under its name.
+      // Don't emit a removal event for a replaced replica, because its replacement has the same name.
       if (this.#state.rules >= RULE.memberEvents && members.some((member) => member.node_id === node_id))
         continue;
       this.#state.emit({ name: "member.removed", body: { node_id } });
@@ -97,12 +103,12 @@ export class MemberRegister {
     return { type: "done" };
   }
 
-  /** Returns undefined for a replica that is reached where the configuration says. */
+  /** Returns the replica's recorded address, or undefined if it uses the configured default. */
   address(replica_id: string): string | undefined {
     return this.#addresses.get(replica_id)?.address;
   }
 
-  /** Log index of the newest change of members or addresses. */
+  /** The log index of the latest membership or address change. */
   get changedIndex(): number {
     return Math.max(this.#index, ...Array.from(this.#addresses.values(), ({ log_index }) => log_index));
   }

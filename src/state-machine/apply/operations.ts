@@ -1,6 +1,6 @@
 /**
- * Operations: each takes effect once under its id, in log order. An operation fails if it was committed too late for its sender
- * or if there is no storage for it.
+ * Stores operations, which are records that a client writes once under an ID of its choice, in log order. An
+ * operation fails if it is committed after the client's deadline, or if there is no space for it.
  */
 
 import type { EntryPlace, PutOperation } from "../commands.ts";
@@ -17,11 +17,14 @@ import type { OperationSpace, OperationsPage, OperationView, Query } from "../vi
 
 const OPERATIONS_MAX = 1_000_000;
 export const OPERATION_BYTES_MAX = 512 * 1024 * 1024;
-/** How long a failed operation is kept, if its own lifetime is not shorter. */
+/** How long a failed operation is retained, unless its own TTL is shorter. */
 export const FAILURE_MS = 3_600_000;
-/** How often expired operations are deleted to make room for a new one. Each step deletes a limited number. */
+/**
+ * The maximum number of expiry passes that we run to free space for a new operation. Each pass deletes a
+ * limited number of records.
+ */
 const TURNS_FOR_ROOM_MAX = 8;
-/** The most operations that are read for one page. */
+/** The maximum number of operations to scan for one page. */
 const EXAMINED_MAX = 20_000;
 
 export class Operations {
@@ -52,7 +55,7 @@ export class Operations {
     };
   }
 
-  /** Deletes expired operations, by the time of the current log entry. */
+  /** Deletes operations that have expired as of the current log entry. */
   expire(): void {
     if (this.#state.rules >= RULE.operationQueues && this.#order instanceof RingOrder)
       this.#order = QueueOrder.after(this.#state, this.#order.stored.operation_order);
@@ -89,7 +92,7 @@ export class Operations {
     return outcomeOf(record);
   }
 
-  /** Undefined if the operation does not exist or has expired. */
+  /** Returns an operation's record, or undefined if it doesn't exist or has expired. */
   record(operation_id: string): OperationRecord | undefined {
     const record = this.#state.get("operations", operation_id);
     return record === undefined || record.expires_at <= this.#state.now ? undefined : record;
@@ -100,7 +103,7 @@ export class Operations {
     return record === undefined || !maySee(record, by) ? null : operationView(record);
   }
 
-  /** Imports an operation. Returns the reason if it is invalid. */
+  /** Imports an operation. Returns an error message if it is invalid. */
   restore(record: OperationRecord, { index, term }: EntryPlace): string | undefined {
     const { operation_id } = record;
     if (this.#state.get("operations", operation_id) !== undefined)
@@ -170,7 +173,7 @@ export class Operations {
     return undefined;
   }
 
-  /** False if the id was used again after this entry. */
+  /** Whether the entry still refers to this record. It doesn't if the operation ID has since been reused. */
   #isCurrent(entry: OperationEntry, record: OperationRecord | undefined): record is OperationRecord {
     return record?.log_index === entry.log_index;
   }

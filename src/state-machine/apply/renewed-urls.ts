@@ -1,4 +1,7 @@
-/** Signed URLs expire, and are not part of a task's content. A duplicate with other URLs gives them to the open task. */
+/**
+ * Updates an open task's URLs when it is resubmitted with new ones. Signed URLs expire, so they aren't part
+ * of the content that identifies a duplicate.
+ */
 import type { SubmittedTask, TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { mayGoOn } from "../state/task-lifecycle.ts";
@@ -20,7 +23,7 @@ export function renewUrls(
     return before !== undefined && !("file_id" in before) && before.url !== urlOf(file);
   });
   if (!of_input && of_files.length === 0) return;
-  // The old URL may have caused the task's failures, so the task no longer avoids any worker.
+  // The old URL may have caused the task's failures, so clear its worker exclusions.
   const { avoids: _, failing: _f, ...unfailed } = open;
   const task: TaskRecord = {
     ...unfailed,

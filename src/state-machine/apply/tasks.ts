@@ -1,4 +1,7 @@
-/** Changes of tasks that need no lease: submission (one task per id and per content), delays, deadlines, cancellation and retry. */
+/**
+ * Task commands that don't involve a lease: submission, delays, deadlines, cancellation, retry and deletion.
+ * Submissions are deduplicated by both task ID and content.
+ */
 
 import type {
   AdvanceTasks,
@@ -35,19 +38,22 @@ import { earlierDeadline } from "./earlier-deadline.ts";
 import { giveUpImport, importKeepsUntil } from "./import.ts";
 import { renewUrls } from "./renewed-urls.ts";
 
-/** The most tasks that one command may change. */
+/** The maximum number of tasks that one command may change. */
 const CHANGED_MAX = 500;
-/** Limit for the inputs of the tasks that one command deletes, because deleting reads them. */
+/**
+ * Limits the total input size of the tasks that one command deletes, because deleting a task reads its input.
+ */
 const PRUNED_BYTES_MAX = 4 * 1024 * 1024;
-/** The memory that a child takes in the list of its parent. */
+/** The memory used by each entry in a parent's list of children. */
 const CHILD_BYTES = 40;
 
-/** The relatives that a submission or a retry updates itself. */
+/** Limits how much of a pipeline a submission or retry updates within its own log entry. */
 const FIRST_SLICE = { edges: 200, bytes: CHANGED_STATEMENT_BYTES / 2 } as const;
 
 /**
- * Lets a command do the first slice of the steps that it has added, unless older steps wait. A usual pipeline has then changed as a
- * whole when the client gets its answer, and a wait for its last task does not see the old failure.
+ * Applies a command, then runs the first slice of the propagation steps that it queued, unless older steps
+ * are pending. A typical pipeline is therefore fully updated by the time the client gets its response, so
+ * waiting for its last task doesn't return a stale failure.
  */
 function withFirstSlice(state: State, apply: () => Outcome): Outcome {
   const is_first = state.rules >= RULE.pipelinesActAsOne && state.graphs.firstStep === undefined;
@@ -138,7 +144,10 @@ function submitOne(
   return { type: "submitted", task_id: task.task_id, cached: false, status: added.status, ...warning };
 }
 
-/** Avoids the object rest where possible, because it is several times slower than a spread. */
+/**
+ * Removes `delay_ms`. Avoids rest destructuring where possible, because it is several times slower than a
+ * spread.
+ */
 function withoutDelay(task: SubmitTask["task"]): Omit<SubmitTask["task"], "delay_ms"> {
   if (task.delay_ms === undefined) return task;
   const { delay_ms: _, ...rest } = task;
@@ -185,7 +194,10 @@ export function changeTasks(state: State, command: ChangeTasks): Outcome {
   return command.action === "retry" ? withFirstSlice(state, apply) : apply();
 }
 
-/** Stops early if the records are large. The remaining tasks are then listed neither as `changed` nor as `skipped`. */
+/**
+ * Applies a bulk action. It stops early if the records are large, in which case the remaining tasks count as
+ * neither `changed` nor `skipped`.
+ */
 function changeMany(state: State, { action, task_ids, by }: ChangeTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;
   let changed = 0;
@@ -198,7 +210,7 @@ function changeMany(state: State, { action, task_ids, by }: ChangeTasks): Outcom
   return { type: "tasks-changed", changed, skipped: task_ids.length - changed };
 }
 
-/** A task after the change. */
+/** The resulting task, and whether the action changed it. */
 interface Changed {
   readonly task: TaskRecord;
   readonly changed: boolean;
@@ -274,7 +286,8 @@ function retryWithAncestors(state: State, task: TaskRecord, by: Caller | undefin
   return retryChild(state, task, refusalOf) ?? { task: state.requireTask(task.task_id), changed: true };
 }
 
-// The details of these rejections can be stored in a dependent task's `error`, so rewording them needs a new version of the rules.
+// The details of these rejections can be stored in a dependent task's `error`, so rewording them requires a
+// new state machine version.
 function fullBacklogRefusal(): Refused {
   return refused("task-conflict", "the backlog is full. Retry again when tasks have ended");
 }
@@ -287,7 +300,7 @@ function retryRefusal(state: State, task: TaskRecord): Refused | undefined {
   return refused("task-conflict", detail);
 }
 
-/** Deletes the tasks that ended first. Entries of tasks that were retried since are skipped. */
+/** Deletes finished tasks, oldest first. Skips queue entries for tasks that have since been retried. */
 export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): Outcome {
   const kept_until = importKeepsUntil(state);
   if (kept_until !== undefined && ended_before <= kept_until) return { type: "done" };
@@ -309,8 +322,8 @@ export function pruneTasks(state: State, { ended_before, limit }: PruneTasks): O
 }
 
 /**
- * Applies the deadlines and ends of delays that have passed, the earliest first. Then it updates the relatives of tasks that
- * have ended, were retried or were raised.
+ * Processes elapsed deadlines and delays, earliest first. Then propagates finished tasks, retries and
+ * priority increases through their pipelines.
  */
 export function advanceTasks(state: State, { limit, full }: AdvanceTasks): Outcome {
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES;

@@ -1,4 +1,7 @@
-/** Creates, rotates, revokes and imports tokens. A secret that has ended never becomes valid again. */
+/**
+ * Creates, rotates, revokes and imports tokens. A secret that has expired or been revoked never becomes valid
+ * again.
+ */
 
 import type { Command, PutToken, RevokeToken } from "../commands.ts";
 import type { ExportedRecords } from "../export-format.ts";
@@ -13,7 +16,10 @@ import {
   type TokenSecret,
 } from "../token-records.ts";
 
-/** The table holds about 10,000 secrets without limits to circuits. Ending a secret is never refused for lack of room. */
+/**
+ * The token table's size limit, which fits about 10,000 secrets that have no circuit restrictions. Revoking a
+ * secret works even if the table is full.
+ */
 export const TOKEN_BYTES_MAX = 2 * 1024 * 1024;
 
 export function changesTokens(command: Command): boolean {
@@ -21,7 +27,10 @@ export function changesTokens(command: Command): boolean {
   return command.type === "put-token" || command.type === "revoke-token";
 }
 
-/** Without this check, a revoked operator could create a successor before its router learns of the revocation. */
+/**
+ * Rejects the command unless the caller's token is still a valid operator token. Otherwise, a revoked
+ * operator could create a replacement before its router learned of the revocation.
+ */
 export function credentialRefusal(state: State, credential: Credential | undefined): Refused | undefined {
   if (credential === undefined) return undefined;
   const record = state.tokens.get(credential.sha256);
@@ -30,7 +39,10 @@ export function credentialRefusal(state: State, credential: Credential | undefin
   return isOperator ? undefined : tokenEnded();
 }
 
-/** The valid secrets of a name. Where the table has a secret of the variable too, the table counts. */
+/**
+ * Returns the valid secrets for a token name. If a secret is in both the table and `TROIKA_TOKENS`, the table
+ * takes precedence.
+ */
 function validSecrets(state: State, { name, variable }: PutToken | RevokeToken): readonly TokenRecord[] {
   const ofVariable = variable
     .filter(({ sha256 }) => state.tokens.get(sha256) === undefined)
@@ -50,7 +62,10 @@ function endBy(state: State, record: TokenRecord, time: number): void {
   else state.tokens.put({ ...record, expires_at, log_index: state.index });
 }
 
-/** Deletes the oldest ended secrets, which are then refused as unknown. Changes nothing unless that gives enough room. */
+/**
+ * Frees space by deleting the oldest revoked or expired secrets, which are then rejected as unknown. If that
+ * wouldn't free enough, deletes nothing and returns false.
+ */
 function makeRoom({ tokens }: State, bytes: number): boolean {
   let lacking = tokens.bytes + bytes - TOKEN_BYTES_MAX;
   const deleted: string[] = [];
@@ -106,7 +121,8 @@ export function putToken(state: State, command: PutToken): Outcome {
   if (expires_at !== undefined && expires_at <= state.now)
     return refused("invalid-request", "expires must be in the future");
   const isOfVariable = variable.some((one) => one.sha256 === sha256);
-  // An old copy of the file may have a secret that was removed from the variable since.
+  // The caller's secrets file may be outdated, and contain a secret that has since been removed from
+  // `TROIKA_TOKENS`.
   if (moved && !isOfVariable)
     return refused("token-conflict", `TROIKA_TOKENS has no token ${name} with this hash`);
   const old = validSecrets(state, command).filter((one) => one.sha256 !== sha256);
@@ -151,14 +167,14 @@ export function revokeToken(state: State, command: RevokeToken): Outcome {
   const refusal = credentialRefusal(state, credential);
   if (refusal !== undefined) return refusal;
   const valid = validSecrets(state, command);
-  // This rule keeps at least one operator.
+  // Forbidding self-revocation ensures that at least one operator remains.
   if (valid.some(({ sha256 }) => sha256 === credential?.sha256))
     return refused(
       "token-conflict",
       `the token ${name} cannot revoke itself: use another operator token, or rotate it`,
     );
   for (const secret of valid) end(state, secret);
-  // A repeated request gets the same answer.
+  // Build the response from the table, so that a retry gets the same result.
   const named = state.tokens.all().filter((one) => one.name === name);
   const last = named.at(-1);
   if (last === undefined) return refused("token-unknown", `there is no token ${name}`);
@@ -168,18 +184,24 @@ export function revokeToken(state: State, command: RevokeToken): Outcome {
   };
 }
 
-/** Routers refuse an expired secret by their own clocks. This entry closes its sockets, and keeps a wrong clock from reviving it. */
+/**
+ * Marks expired secrets as ended. Routers already reject them based on their own clocks, but this entry
+ * closes their sockets and prevents a wrong clock from making them valid again.
+ */
 export function expireTokens(state: State): Outcome {
   for (const record of state.tokens.all())
     if (!record.ended && !isValidAt(record, state.now)) end(state, record);
   return { type: "done" };
 }
 
-/** Of a secret that this cluster has too, the earlier end counts. Returns the reason if the line cannot be imported. */
+/**
+ * Imports a token from an export. If the cluster already has the same secret, the earlier expiry applies, and
+ * a secret that is revoked on either side stays revoked. Returns an error message if the table is full.
+ */
 export function restoreToken(state: State, record: ExportedRecords["token"]): string | undefined {
   const known = state.tokens.get(record.sha256);
   if (known === undefined) {
-    // The exported table may have been full, beside the tokens that this cluster has made.
+    // Allow twice the usual size, so that a full exported table fits alongside this cluster's own tokens.
     if (state.tokens.bytes > 2 * TOKEN_BYTES_MAX) return "the token table is full";
     state.tokens.put({ ...record, log_index: state.index });
   } else if (!known.ended && record.ended) end(state, known);

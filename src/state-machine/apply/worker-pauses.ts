@@ -1,13 +1,18 @@
 /**
- * Keeps a worker that fails doubted tasks from spending its time and the log on them. Each failure in a row lengthens a pause in which
- * it gets no doubted task, and an accepted proof or a restart ends the pause. It gets all other tasks as usual.
+ * Pauses a worker that keeps failing, so that it doesn't waste its time and log entries on doubted tasks
+ * (those that have failed at least twice). Consecutive failures lengthen a cooldown during which the worker
+ * receives no doubted tasks, though it still receives all others. An accepted proof or a restart ends the
+ * pause.
  */
 import { recoveryByRules9, trialSlotsByRules8 } from "../legacy/worker-pauses.ts";
 import { type Instant, isDoubted, type TaskRecord, type WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 
-/** Pauses are whole seconds, so the first few failures cause none. */
+/**
+ * How much each failure adds to the pause. Pauses are rounded down to whole seconds, so the first nine
+ * failures don't cause one.
+ */
 const PAUSE_STEP_MS = 100;
 const SECOND_MS = 1_000;
 export const PAUSE_MAX_MS = 60_000;
@@ -16,11 +21,16 @@ function pauseMs(failures: number): number {
   return Math.min(PAUSE_MAX_MS, SECOND_MS * Math.floor((failures * PAUSE_STEP_MS) / SECOND_MS));
 }
 
-/** Counts a failure of the worker, and pauses it. @param task as it was before the attempt ended */
+/**
+ * Counts a failure against the worker, and pauses it if necessary.
+ *
+ * @param task The record from before the attempt ended.
+ */
 export function countFailure(state: State, worker: WorkerRecord, task: TaskRecord): void {
   const failures = (worker.failures ?? 0) + 1;
   const pause_ms = pauseMs(failures);
-  // New tasks that keep arriving and failing must not withhold the doubted ones for ever.
+  // Only a doubted task extends an existing pause. Otherwise, a steady stream of new failing tasks would
+  // starve the doubted ones.
   const pauses = pause_ms > 0 && (isDoubted(task) || worker.paused_until === undefined);
   const next = {
     ...worker,
@@ -28,12 +38,15 @@ export function countFailure(state: State, worker: WorkerRecord, task: TaskRecor
     failed_task: task.task_id,
     ...(pauses && { paused_until: state.now + pause_ms }),
   };
-  // Only a longer pause than the last one is an event.
+  // Emit an event only when the pause gets longer.
   if (pause_ms > pauseMs(failures - 1)) state.workers.put(next);
   else state.workers.putSilently(next);
 }
 
-/** Such an error blames the input, so it changes nothing in the queue. But a broken machine can say that of every input. */
+/**
+ * Counts a non-retryable error against the worker. Such errors blame the input, so they don't affect
+ * scheduling. We still track them, because a broken machine may report every input as bad.
+ */
 export function countFinalError(state: State, worker_id: string, { task_id }: TaskRecord): void {
   const worker = state.workers.get(worker_id);
   if (worker === undefined) return;
@@ -41,7 +54,10 @@ export function countFinalError(state: State, worker_id: string, { task_id }: Ta
   state.workers.putSilently({ ...worker, final_errors, failed_task: task_id });
 }
 
-/** A worker that was paused gets one doubted task for each pause, so its grant starts the next pause at once. */
+/**
+ * Starts a paused worker's next cooldown as soon as it is granted a doubted task, so that it receives only
+ * one per cooldown.
+ */
 export function recordGrant(state: State, worker_id: string, tasks: readonly TaskRecord[]): void {
   const worker = state.workers.get(worker_id);
   if (worker?.paused_until === undefined || state.rules < RULE.avoidsWorkers) return;
@@ -56,7 +72,7 @@ export function clearFailures(state: State, worker_id: string): void {
   state.workers.put({ ...working, ...recoveryByRules9(state, worker) });
 }
 
-/** Number of tasks that the worker may receive at `now`. One that fails task after task prefetches nothing. */
+/** Returns how many tasks the worker may receive at `now`. A paused worker doesn't prefetch. */
 export function assignableSlots(state: State, worker: WorkerRecord, now: Instant): number {
   const free = state.capacity.free(worker);
   if (worker.paused_until === undefined) return free;

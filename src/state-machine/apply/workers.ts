@@ -1,4 +1,6 @@
-/** Commands about workers. A dead or removed worker has no leases but imported ones. */
+/**
+ * Commands that operate on workers. A dead or removed worker never holds leases, except for imported ones.
+ */
 
 import type { DrainWorker, RegisterWorker, RemoveWorker, SetWorkerState } from "../commands.ts";
 import { recoveryByRules9 } from "../legacy/worker-pauses.ts";
@@ -14,7 +16,7 @@ import { newestThatFit } from "./grant.ts";
 import { endLeasesOf } from "./leases.ts";
 import { giveBackIfHalted } from "./prefetching.ts";
 
-/** With more workers than this, dead ones are deleted, in order of their registration. */
+/** Above this number of workers, dead ones are deleted, oldest registration first. */
 export const WORKERS_MAX = 10_000;
 
 export function registerWorker(state: State, { worker, by }: RegisterWorker): Outcome {
@@ -74,7 +76,10 @@ export function setWorkerState(state: State, command: SetWorkerState): Outcome {
   return { type: "done" };
 }
 
-/** Returns what carries over to a worker's next registration. A restart is no evidence of a repair. */
+/**
+ * Returns the fields that carry over to a worker's next registration. They include its failure streaks,
+ * because a restart doesn't prove that the machine was repaired.
+ */
 function lasting({
   streaks,
   yields_until,
@@ -102,14 +107,17 @@ export function drainWorker(state: State, { worker_id, by }: DrainWorker): Outco
   return { type: "done" };
 }
 
-/** The worker with this id, and those of its commands. */
+/** Returns the worker with this ID, plus the workers that the pool registered for its prover commands. */
 function workersOfPool(state: State, pool_id: string): readonly WorkerRecord[] {
   const belongs = (worker: WorkerRecord): boolean =>
     worker.worker_id === pool_id || (state.rules >= RULE.drainsPools && isCommandOf(pool_id, worker));
   return [...state.workers.all()].filter(belongs).sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
 }
 
-/** A pool registers a worker when the files of its circuit have arrived, which can be after the pool was drained. */
+/**
+ * Whether a newly registered worker belongs to a pool that is already draining. A pool registers each worker
+ * once its circuit's files have downloaded, which can be after the drain request.
+ */
 function poolDrains(state: State, { labels: { pool_id }, boot_id }: RegisterWorker["worker"]): boolean {
   if (state.rules < RULE.drainsPools || pool_id === undefined) return false;
   const others = workersOfPool(state, pool_id).filter((other) => other.boot_id === boot_id);
@@ -129,6 +137,6 @@ function pruneDeadWorkers(state: State): void {
   if (state.capacity.workers.total < WORKERS_MAX) return;
   const dead = state.workers.sorted().filter((worker) => worker.state === "dead");
   dead.sort((a, b) => a.registered_at - b.registered_at || (a.worker_id < b.worker_id ? -1 : 1));
-  // Deletes several, so that not every registration has to search.
+  // Delete a batch, so that the next registrations don't each have to scan all workers.
   for (const { worker_id } of dead.slice(0, WORKERS_MAX / 10)) state.workers.delete(worker_id);
 }

@@ -1,6 +1,7 @@
 /**
- * How the status of a child follows its parents. A blocked task lists the parents that it awaits, and each change only compares that
- * list with the parents as they are now. So a step that is repeated, or that comes late, does no harm.
+ * Derives a child task's status from its parents. A blocked task lists the parents that it is waiting for,
+ * and each update compares that list with their current state. Duplicate or late propagation steps are
+ * therefore harmless.
  */
 
 import { CHILDREN_MAX, type Parents, parentIds } from "../graph-records.ts";
@@ -21,7 +22,7 @@ export function lacksResult({ status }: TaskRecord): boolean {
   return hasEnded(status) && status !== "completed";
 }
 
-/** Reads a task, and counts that against what one command may do. */
+/** Reads a parent or child task, and charges its size to the current command's work budget. */
 export function relative(state: State, task_id: string): TaskRecord | undefined {
   const task = state.task(task_id);
   state.changed_statement_bytes +=
@@ -30,15 +31,16 @@ export function relative(state: State, task_id: string): TaskRecord | undefined 
 }
 
 /**
- * Tells whether the caller may name this task as a parent. A submission can be answered with a task from before there were
- * tokens, which has no owner. Its proof is no secret, but its result file may be.
+ * Whether the caller may use this task as a parent. A submission can be deduplicated to an ownerless task
+ * from before tokens were configured. We allow such a parent if it has an ordinary proof, which is public,
+ * but not if it has a result file, which may be private.
  */
 function mayFollow({ owner, verified, circuit }: TaskRecord, by: Caller | undefined): boolean {
   if (!mayUseCircuit(circuit, by)) return false;
   return by === undefined || owner === by.owner || (owner === undefined && verified === undefined);
 }
 
-/** Why a new task cannot have these parents; undefined if it can. */
+/** Returns an error if a new task can't depend on these parents. */
 export function parentRefusal(state: State, after: Parents, by: Caller | undefined): Refused | undefined {
   for (const [name, task_id] of Object.entries(after)) {
     const parent = state.task(task_id);
@@ -56,7 +58,11 @@ export function parentRefusal(state: State, after: Parents, by: Caller | undefin
   return undefined;
 }
 
-/** Refuses to delete a task with open children. @param names whether to list some of them, which takes time */
+/**
+ * Returns an error if the task can't be deleted because it has open children.
+ *
+ * @param names Whether to list some of the children in the message, which requires extra reads.
+ */
 export function deletionRefusal(state: State, task_id: string, names: boolean): Refused | undefined {
   const { total, open } = state.graphs.childCounts(task_id);
   if (open === 0) return undefined;
@@ -74,13 +80,20 @@ export function deletionRefusal(state: State, task_id: string, names: boolean): 
   );
 }
 
-/** @param cause the ancestor because of which the task cannot run */
+/**
+ * Returns the task marked as failed because of an ancestor.
+ *
+ * @param cause The ID of that ancestor.
+ */
 export function failedThrough(state: State, task: TaskRecord, cause: string, error: string): TaskRecord {
   const { awaits: _a, retries_parents: _r, ...rest } = task;
   return { ...rest, status: "failed", ...taskEnd(state), failed_parent: cause, error };
 }
 
-/** The parent's own error is not copied, because it is deleted with the parent. */
+/**
+ * Returns the failure fields for a child of this parent. We don't copy the parent's own error, because
+ * deleting the parent should delete that too.
+ */
 export function endOf({
   task_id,
   status,
@@ -94,7 +107,10 @@ export function failedWith(state: State, task: TaskRecord, parent: TaskRecord): 
   return failedThrough(state, task, failed_parent, error);
 }
 
-/** A released task keeps the place of its submission in the queue, so started work goes first. Its waiting time begins now. */
+/**
+ * Returns the task as blocked on `parent_ids`, or unblocked if there are none. An unblocked task is queued by
+ * its submission time, so pipelines in progress go first, but its waiting time is measured from now.
+ */
 function awaiting(state: State, task: TaskRecord, parent_ids: readonly string[]): TaskRecord {
   if (parent_ids.length > 0) return { ...task, status: "blocked", awaits: parent_ids };
   const { awaits: _a, retries_parents: _r, not_before = 0, ...rest } = task;
@@ -103,8 +119,8 @@ function awaiting(state: State, task: TaskRecord, parent_ids: readonly string[])
 }
 
 /**
- * Returns the open task with the status that its parents allow: queued, blocked or failed. If it awaits a parent of a lower priority, a
- * step will raise that. The parents must exist.
+ * Returns the open task as queued, blocked or failed, depending on its parents, which must all exist. If it
+ * is waiting for a lower-priority parent, also queues a step to raise that parent's priority.
  */
 export function afterParents(state: State, task: TaskRecord): TaskRecord {
   const awaits: string[] = [];
@@ -121,10 +137,10 @@ export function afterParents(state: State, task: TaskRecord): TaskRecord {
   return awaiting(state, task, awaits);
 }
 
-/** Adds a task that has parents, and returns it as it then is. */
+/** Adds a task that has parents, and returns it with its resulting status. */
 export function addChild(state: State, given: TaskRecord): TaskRecord {
   const task = afterParents(state, given);
-  // Every task begins as an open one, so that its end is counted.
+  // Add the task as open even if it fails immediately, so that the transition to `failed` is counted.
   const arrived: TaskRecord = hasEnded(task.status) ? { ...given, status: "blocked" } : task;
   state.addTask(arrived);
   state.graphs.adopt(arrived, parentIds(arrived));
@@ -132,13 +148,13 @@ export function addChild(state: State, given: TaskRecord): TaskRecord {
   return task;
 }
 
-/** Tells a child that this parent has ended. */
+/** Updates a blocked child after one of its parents has finished. */
 export function tellChild(state: State, child_id: string, parent: TaskRecord): void {
   const child = relative(state, child_id);
   if (child?.status !== "blocked" || !child.awaits?.includes(parent.task_id)) return;
   const others = child.awaits.filter((task_id) => task_id !== parent.task_id);
   if (parent.status === "completed") state.putTask(awaiting(state, child, others), child);
-  // A parent that is about to be retried for this child does not fail it.
+  // Don't fail the child if this parent is about to be retried on its behalf.
   else if (!child.retries_parents?.includes(parent.task_id))
     state.putTask(failedWith(state, child, parent), child);
 }

@@ -1,9 +1,12 @@
-/** An urgent task makes the tasks that it needs as urgent. Priorities only rise, so a repeated or late step does no harm. */
+/**
+ * Priority inheritance: a task passes its priority to the tasks that it depends on. Priorities only increase,
+ * so duplicate or late steps are harmless.
+ */
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
 import { hasEnded } from "../task-status.ts";
 
-/** Raises an open task to this priority. Its ancestors follow in slices. */
+/** Raises an open task to this priority, and queues a step to do the same for its ancestors. */
 export function raise(state: State, task: TaskRecord | undefined, priority: number): void {
   if (task === undefined || hasEnded(task.status) || task.priority >= priority) return;
   state.putTask({ ...task, priority }, task);

@@ -1,4 +1,4 @@
-/** When a task is retried, the descendants that failed because of it are opened again, level by level. */
+/** When a task is retried, reopens the descendants that failed because of it, one level at a time. */
 import { parentIds } from "../graph-records.ts";
 import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -10,8 +10,9 @@ import { type RetryRefusal, reopened } from "./retrying.ts";
 type Cause = Pick<TaskRecord, "failed_parent" | "error">;
 
 /**
- * Whether the parent's cause is about to change, because it was retried or is itself the effect of another. The child then names
- * the parent until its next step. Passing such causes on would rewrite the rest of a chain for each retried leaf.
+ * Whether the root cause recorded in a failed parent is stale, because that task has been retried or now has
+ * a failed ancestor itself. The child then blames its direct parent until a later step. Propagating stale
+ * causes would rewrite the rest of the chain for every retried leaf.
  */
 function isOutdated(state: State, { failed_parent }: TaskRecord): boolean {
   if (failed_parent === undefined || state.rules < RULE.skipsOutdatedCauses) return false;
@@ -19,7 +20,10 @@ function isOutdated(state: State, { failed_parent }: TaskRecord): boolean {
   return cause !== undefined && (!hasEnded(cause.status) || cause.failed_parent !== undefined);
 }
 
-/** Why the child must stay failed, as its parents are now; undefined if it can be opened. */
+/**
+ * Returns the reason why the child must remain failed, given its parents' current state, or undefined if it
+ * can be reopened.
+ */
 function causeOf(state: State, child: TaskRecord, refusalOf: RetryRefusal): Cause | undefined {
   const notReopened = (detail: string): Cause => ({
     error: `parent-failed: a parent was retried, but this task was not reopened, because ${detail}`,
@@ -27,7 +31,8 @@ function causeOf(state: State, child: TaskRecord, refusalOf: RetryRefusal): Caus
   let other: Cause | undefined;
   for (const parent_id of parentIds(child)) {
     const parent = relative(state, parent_id);
-    // An imported line can name a younger task, which does not count it as a child.
+    // Treat a parent that is newer than its child as missing. An import can create such a reference, but that
+    // task doesn't count this one as a child.
     if (parent === undefined || parent.sequence >= child.sequence)
       other ??= { ...notReopened(`its parent ${parent_id} was deleted`), failed_parent: parent_id };
     else if (lacksResult(parent)) {
@@ -40,13 +45,16 @@ function causeOf(state: State, child: TaskRecord, refusalOf: RetryRefusal): Caus
   return refusal === undefined ? other : notReopened(refusal.detail);
 }
 
-/** Opens a child that failed with an ancestor, or names the cause that remains. Its own children follow in a later step. */
+/**
+ * Reopens a child that failed because of an ancestor, or updates its cause if it must remain failed. A later
+ * step handles its own children.
+ */
 export function reopenChild(state: State, child_id: string, refusalOf: RetryRefusal): void {
   const child = relative(state, child_id);
   if (child?.status !== "failed" || child.failed_parent === undefined) return;
   const cause = causeOf(state, child, refusalOf);
   if (cause === undefined) {
-    // The user has retried another task, so this one keeps its delay.
+    // Keep this task's delay, because it isn't the one that the user retried.
     const { not_before = 0 } = child;
     const open = { ...reopened(state, child), ...(not_before > state.now && { not_before }) };
     state.putTask(afterParents(state, open), child);

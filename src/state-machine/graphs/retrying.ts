@@ -1,4 +1,7 @@
-/** A retry also retries the ancestors that ended without a result. The nearest are retried at once, and the others in slices. */
+/**
+ * Retrying a task also retries any ancestors that finished without a result. The nearest ones are retried
+ * immediately, and the rest in later slices.
+ */
 
 import { parentIds } from "../graph-records.ts";
 import type { Refused } from "../outcomes.ts";
@@ -10,10 +13,10 @@ import { CHANGED_STATEMENT_BYTES } from "../state/statement-bytes.ts";
 import { retry } from "../state/task-lifecycle.ts";
 import { afterParents, failedThrough, failedWith, lacksResult, relative } from "./blocking.ts";
 
-/** The most tasks whose parents one slice reads. */
+/** The maximum number of tasks whose parents are read in one slice. */
 const SLICE_TASKS = 200;
 
-/** Why a task that has ended cannot be opened again; undefined if it can. */
+/** Returns an error if a finished task can't be reopened. */
 export type RetryRefusal = (state: State, task: TaskRecord) => Refused | undefined;
 
 interface Obstacle {
@@ -22,13 +25,23 @@ interface Obstacle {
 }
 
 interface Plan {
-  /** The task and its nearest ancestors to retry. Their parents are among them or in `later`, or are open or completed. */
+  /**
+   * The task and the ancestors to retry in this slice. Each of their parents is in this list, in `later`, or
+   * already open or completed.
+   */
   readonly tasks: readonly TaskRecord[];
-  /** The ancestors that a later slice retries. Only ids are kept, because the records of 256 parents can fill the memory. */
+  /**
+   * The ancestors to retry in a later slice. We keep only their IDs, because the records of 256 parents could
+   * exhaust memory.
+   */
   readonly later: ReadonlySet<string>;
 }
 
-/** @param seen the `sequence` of each task that was read */
+/**
+ * Returns the parents that need to be retried, or the reason why one of them can't be.
+ *
+ * @param seen The `sequence` of each task that has already been read, by ID.
+ */
 function parentsToRetry(
   state: State,
   task: TaskRecord,
@@ -39,7 +52,8 @@ function parentsToRetry(
   for (const task_id of parentIds(task)) {
     if ((seen.get(task_id) ?? task.sequence) < task.sequence) continue;
     const parent = relative(state, task_id);
-    // An imported line can name a younger task, which does not count it as a child.
+    // Treat a parent that is newer than its child as missing. An import can create such a reference, but that
+    // task doesn't count this one as a child.
     if (parent === undefined || parent.sequence >= task.sequence)
       return { task_id, detail: `its ancestor ${task_id} was deleted` };
     seen.set(task_id, parent.sequence);
@@ -54,7 +68,7 @@ function parentsToRetry(
 
 /** Finds the ancestors to retry, without changing any record. */
 function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan | Obstacle {
-  // Carrying out the plan takes as many bytes again as making it.
+  // Use only half of the byte budget, because executing the plan costs as much as building it.
   const bytes_max = state.changed_statement_bytes + CHANGED_STATEMENT_BYTES / 2;
   const tasks: TaskRecord[] = [];
   const later = new Set([task.task_id]);
@@ -66,9 +80,9 @@ function planFor(state: State, task: TaskRecord, refusalOf: RetryRefusal): Plan 
     tasks.push(next);
     later.delete(task_id);
     for (const parent_id of parents) later.add(parent_id);
-    // A parent that was seen before is not read again, but its count of children changes.
+    // Charge for every parent, even those already read, because their child counts will change.
     state.changed_statement_bytes += RELATIVE_BYTES * parentIds(next).length;
-    // A slice without any ancestor would be repeated for ever.
+    // Always include at least one ancestor, or the slice would make no progress and repeat forever.
     if (tasks.length === SLICE_TASKS || (tasks.length > 1 && state.changed_statement_bytes >= bytes_max))
       break;
   }
@@ -81,11 +95,11 @@ export function reopened(state: State, task: TaskRecord): TaskRecord {
 }
 
 /**
- * The tasks that were not examined stay as they are, because their parents may be gone. Each child of theirs is blocked, and gets a step
- * that goes on from there.
+ * Executes a retry plan. Ancestors in `later` are left unchanged, because we haven't checked that their own
+ * parents still exist. Their children become blocked, each with a step that continues the retry.
  */
 function carryOut(state: State, { tasks, later }: Plan): void {
-  // A parent is older than its children, so it is open again before they look at it.
+  // Parents are older than their children, so this order reopens each parent before its children check it.
   for (const task of tasks.toSorted((a, b) => a.sequence - b.sequence)) {
     const open = reopened(state, task);
     const parent_ids = parentIds(task);
@@ -99,7 +113,10 @@ function carryOut(state: State, { tasks, later }: Plan): void {
   }
 }
 
-/** Retries a task with parents that is blocked, or has ended without a result. A refusal changes nothing. */
+/**
+ * Retries a dependent task that is blocked or has finished without a result. If it returns an error, nothing
+ * has changed.
+ */
 export function retryChild(state: State, task: TaskRecord, refusalOf: RetryRefusal): Refused | undefined {
   const plan = planFor(state, task, refusalOf);
   if ("detail" in plan) {
@@ -110,11 +127,15 @@ export function retryChild(state: State, task: TaskRecord, refusalOf: RetryRefus
   return undefined;
 }
 
-/** Carries out the next slice of a retry. The client has had its answer, so an obstacle fails the tasks again. */
+/**
+ * Runs the next slice of a retry. The client has already received its response, so if an ancestor can't be
+ * retried, we fail the task again instead of returning an error.
+ */
 export function retryFurther(state: State, task_id: string, refusalOf: RetryRefusal): void {
   const task = relative(state, task_id);
   if (task?.status !== "blocked" || task.retries_parents === undefined) return;
-  // Each parent is retried once. Otherwise a parent that fails again at every turn would keep the slices going for ever.
+  // Retry each parent only once. Otherwise, a parent that fails again between slices would keep the retry
+  // running forever.
   const unreached = new Set(task.retries_parents);
   for (const parent_id of parentIds(task)) {
     const parent = unreached.has(parent_id) ? undefined : relative(state, parent_id);

@@ -1,4 +1,7 @@
-/** The part of `advance-tasks` that carries the end, the retry or the priority of a task to its relatives. */
+/**
+ * Propagates task completions, failures, retries and priority increases through pipelines, as part of
+ * `advance-tasks`.
+ */
 import { type GraphStep, parentIds } from "../graph-records.ts";
 import type { TaskRecord } from "../records.ts";
 import type { State } from "../state/state.ts";
@@ -8,7 +11,7 @@ import { raise } from "./raising.ts";
 import { reopenChild } from "./reopening.ts";
 import { type RetryRefusal, retryFurther } from "./retrying.ts";
 
-/** The next relatives that a step must visit, and the number of all. */
+/** The next parents or children for a step to visit, and how many there are in total. */
 interface Edges {
   readonly ids: readonly string[];
   readonly total: number;
@@ -22,12 +25,16 @@ function edgesOf({ graphs }: State, type: GraphStep["type"], task: TaskRecord, l
     return { ids: parent_ids.slice(graphs.reached), total: parent_ids.length };
   }
   const { total, open } = graphs.childCounts(task.task_id);
-  // A parent that was retried meanwhile gets another step when it ends again.
+  // If the parent has been retried in the meantime, skip this step. Another one is queued when it finishes
+  // again.
   if (type === "ended" && (!hasEnded(task.status) || open === 0)) return NO_EDGES;
   return { ids: graphs.children(task.task_id, graphs.reached, limit), total };
 }
 
-/** Follows up to `limit` edges, and ends early when `changed_statement_bytes` has reached `bytes_max`. */
+/**
+ * Processes queued steps until it has followed `limit` edges or `changed_statement_bytes` reaches
+ * `bytes_max`.
+ */
 export function advanceGraphs(state: State, limit: number, bytes_max: number, refusalOf: RetryRefusal): void {
   const { graphs } = state;
   let left = limit;

@@ -1,6 +1,8 @@
 /**
- * What a failure means by rules 9. Only the task's own failures spend attempts. After any failure the task avoids that worker
- * (`scheduling/legacy/avoidance.ts`). Faults of machines end a task only after a long time, and only if all its workers have tried it.
+ * Failure handling in state machine version 9, retained for replaying old logs. Only failures caused by the
+ * task count toward `max_attempts`. After any failure, the task avoids that worker
+ * (`scheduling/legacy/avoidance.ts`). Machine faults fail a task only after a long wait, and once every
+ * eligible worker has tried it.
  */
 
 import type {
@@ -17,25 +19,35 @@ import type { State } from "../state/state.ts";
 import { backoff, spends, taskEnd } from "../state/task-lifecycle.ts";
 
 export const FAULT_WAIT_MS_DEFAULT = 24 * 3_600_000;
-/** An idle worker that has not asked for the task within this time is probably gone. */
+/** How long a task waits for another idle worker. One that hasn't pulled it by then is probably gone. */
 export const AWAITS_IDLE_MS = 10_000;
-/** A worker may take a task again after this multiple of its last attempt, so the task takes at most a tenth of its time. */
+/**
+ * A worker's cooldown for a task, as a multiple of its last attempt's duration. This limits the task to a
+ * tenth of the worker's time.
+ */
 const REST_FACTOR = 9;
 /** The number of failed workers that a task remembers. */
 const FAILED_WORKERS_MAX = 128;
 /**
- * Bounds the lists of failed workers of all waiting tasks. A whole backlog can fail on a whole fleet, and the report of a
- * failure cannot be refused.
+ * Limits the total size of all waiting tasks' failed-worker lists. An entire backlog can fail on an entire
+ * fleet, and we can't reject failure reports.
  */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
 
 interface Fault {
-  /** The machine has too little memory, which neither a restart nor a proof of another task changes. */
+  /**
+   * The machine ran out of memory. Neither a restart nor a successful proof of another task shows that this
+   * has been fixed.
+   */
   readonly lacks_memory?: boolean;
   readonly fault_wait_ms?: number | undefined;
 }
 
-/** Decides which workers a task avoids, or ends it. @param task is pending again, because its last `attempt` has failed */
+/**
+ * Decides which workers a task avoids, or fails it.
+ *
+ * @param task The task, already returned to `pending` after `attempt` failed.
+ */
 export function afterFailureByRules9(
   state: State,
   task: TaskRecord,
@@ -50,9 +62,10 @@ export function afterFailureByRules9(
   const first_fault_at = before?.first_fault_at ?? (cause && now);
   const { fault_wait_ms = FAULT_WAIT_MS_DEFAULT } = fault;
   const overdue = first_fault_at !== undefined && now >= first_fault_at + fault_wait_ms;
-  // A worker may have been repaired since it failed, so all try the task once more when the wait is over.
+  // When the wait is over, every worker tries the task once more, because it may have been repaired since it
+  // failed.
   const round = before?.last_round ? "goes-on" : overdue ? "begins" : "begins-with-a-repeat";
-  // Half of the time until a deadline is left to the workers that have failed.
+  // Lift the restrictions halfway to the deadline, so that workers that have failed still have time to retry.
   const latest = deadline === undefined ? Number.POSITIVE_INFINITY : Math.floor((now + deadline) / 2);
   const repeats = again && cause !== undefined;
   const backoff_until = repeats ? now + backoff(task_id, task.grants) : (before?.backoff_until ?? now);
@@ -82,7 +95,8 @@ export function afterFailureByRules9(
   const awaits_busy = cause === "machine" || before?.awaits === "busy" || overdue;
   const awaits = is_last ? "trusted" : awaits_busy ? "busy" : "idle";
   const awaits_until = awaits === "idle" ? Math.max(not_before, backoff_until) + AWAITS_IDLE_MS : latest;
-  // Such a task goes to the end of the queue, because the workers that it forgets would try it before all others again.
+  // At the memory limit, the task forgets its other failed workers. It also moves to the back of the queue,
+  // or those workers would retry it ahead of everything else.
   const forgets = workers.length > 1 && state.tasks.queue.retry_bytes >= AVOIDANCE_BYTES_MAX;
   const queued_at = repeats || forgets ? Math.max(now, backoff_until) : before?.queued_at;
   const avoids: Avoidance = {
@@ -98,11 +112,11 @@ export function afterFailureByRules9(
 }
 
 /**
- * Returns how long the worker must leave the task alone. Its second attempt follows the first without a rest, so the rest
- * after the second is doubled.
+ * Returns the worker's cooldown for this task. There is no cooldown after its first attempt, so the one after
+ * its second is doubled.
  */
 function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant): number {
-  // The task was only prefetched, so the worker has spent this time on other proofs.
+  // The task was only prefetched, so it hasn't used any of the worker's proving time.
   if (attempt.phase === "waiting") return 0;
   const tries = attempts.filter((one) => one.worker_id === attempt.worker_id && spends(one)).length;
   const tried_ms = now - (attempt.proving_at ?? attempt.granted_at);
@@ -110,13 +124,16 @@ function restMs({ attempts }: TaskRecord, attempt: AttemptRecord, now: Instant):
 }
 
 interface Failure {
-  /** Undefined if a recovery of the worker would not help. */
+  /** The failure's cause, or undefined if the task would still fail after the worker recovers. */
   readonly cause: FailedWorker["cause"];
   readonly round: "goes-on" | "begins" | "begins-with-a-repeat";
   readonly rest_until: Instant;
 }
 
-/** Adds the worker to those on which the task has failed. Its recovery earns it an early turn only once. */
+/**
+ * Adds the worker to the task's list of failed workers. A recovery lets the worker retry early, but only
+ * once.
+ */
 function failedWorkers(
   before: readonly FailedWorker[],
   worker: WorkerRecord | undefined,
@@ -140,8 +157,8 @@ function failedWorkers(
 }
 
 /**
- * Tells whether every worker has had its turn. Workers that registered after the wait do not count, because machines with ever
- * new ids would keep the task open forever.
+ * Whether every worker has tried the task in this round. Workers that registered after the wait are ignored,
+ * or machines that keep registering under new IDs would keep the task open forever.
  */
 function allHaveTried(
   failed: readonly FailedWorker[],
@@ -151,20 +168,24 @@ function allHaveTried(
   const by_id = new Map(failed.map((one) => [one.worker_id, one]));
   const counted = serving.filter(({ first_registered_at = 0 }) => first_registered_at <= wait_end);
   const awaited = counted.filter((worker) => turnOf(by_id.get(worker.worker_id), worker) !== TURN.latest);
-  // The task cannot remember more workers.
+  // Don't wait for more workers than the task can remember.
   return awaited.length <= Math.max(0, counted.length - FAILED_WORKERS_MAX);
 }
 
-/** The pause where the task is the likelier cause. It only limits the rate of failures. */
+/** The maximum pause when the task is the more likely cause. It serves only to rate-limit failures. */
 const SHORT_PAUSE_MS = 1_000;
 const PAUSE_MAX_MS = 60_000;
 
-/** Every tenth failure adds a second. */
+/** Returns the pause length: one second for every ten failures, up to `most_ms`. */
 function pauseMs(failures: number, most_ms: number): number {
   return Math.min(most_ms, 1_000 * Math.floor(failures / 10));
 }
 
-/** Counts a failure of the worker, and pauses it. @param task as it was before the attempt ended */
+/**
+ * Counts a failure against the worker, and pauses it if necessary.
+ *
+ * @param task The record from before the attempt ended.
+ */
 export function recordFailureByRules9(
   state: State,
   task: TaskRecord,
@@ -179,12 +200,15 @@ export function recordFailureByRules9(
   const failures = suspect || pauseMs(before, most_ms) < most_ms ? before + 1 : before;
   const pause_ms = pauseMs(failures, most_ms);
   const next = { ...worker, failures, ...(pause_ms > 0 && { paused_until: state.now + pause_ms }) };
-  // Only a longer pause than the last one is an event.
+  // Emit an event only when the pause gets longer.
   if (pause_ms > pauseMs(before, most_ms)) state.workers.put(next);
   else state.workers.putSilently(next);
 }
 
-/** A task that is too large, that cannot be downloaded, or that has failed by its own fault before says little about the machine. */
+/**
+ * Whether a failure suggests a broken machine. It doesn't if the task is too large, couldn't be downloaded,
+ * or has been blamed for a failure before.
+ */
 function suspectsMachine(before: TaskRecord, { cause }: AttemptRecord, { lacks_memory }: Fault): boolean {
   return cause === undefined ? before.attempts_spent === 0 : cause === "machine" && !lacks_memory;
 }

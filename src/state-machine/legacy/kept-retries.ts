@@ -1,6 +1,7 @@
 /**
- * Which task of a circuit a worker gets by the rules before version 9. Other workers have a first chance to retry a task that this one
- * failed. From version 7, half of a task's attempts are kept for them even if they are busy.
+ * Chooses a worker's next task within a circuit before state machine version 9. If the worker has failed a
+ * task, other workers get the first chance to retry it. From version 7, half of a task's attempts are
+ * reserved for them even if they are busy.
  */
 import type { Instant, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -9,25 +10,28 @@ import type { State } from "../state/state.ts";
 import { isWorking } from "../state/worker-capacity.ts";
 import { failedOn } from "./uncounted-failures.ts";
 
-/** After this time, the worker that failed a task can receive it again, although others have free slots. */
+/** After this long, the worker that failed a task can take it again, even if others have free slots. */
 const RETRY_ELSEWHERE_MS = 10_000;
-/** The same wait while the other workers are busy. It applies to the second half of the attempts, and after a machine's fault. */
+/**
+ * How long a task is reserved for other workers that are busy. This applies to the second half of its
+ * attempts, and after a machine fault.
+ */
 const WAIT_FOR_BUSY_MS = 3_600_000;
-/** The most records of a circuit that one grant reads. */
+/** The maximum number of records that one grant reads per circuit. */
 const READ_MAX = 64;
-/** The most tasks of a circuit that one grant skips. */
+/** The maximum number of tasks that one grant skips per circuit. */
 const PASSED_OVER_MAX = 1_000;
 
 interface Failures {
   readonly failed: ReadonlySet<string>;
   readonly waiting_since: Instant;
-  /** Until then the task waits for other workers, although they are busy. */
+  /** The task is reserved for other workers until this time, even if they are busy. */
   readonly busy_until: Instant;
 }
 
 const known = new WeakMap<Waiting, Failures>();
 
-/** Takes the task out of the queue, and adds those that it skips to `passed_over`. */
+/** Pops the first task that the worker may take, and appends any skipped tasks to `passed_over`. */
 export function firstByRules8(
   state: State,
   worker: WorkerRecord,
@@ -47,7 +51,7 @@ export function firstByRules8(
     }
     passed_over.push(entry);
   }
-  // So many tasks are kept for other workers that this one would get nothing, so it gets the first of them.
+  // Too many tasks are reserved for other workers. Give this worker the first of them rather than nothing.
   if (state.rules < RULE.awaitsBusyWorkers || kept === undefined) return undefined;
   passed_over.splice(passed_over.indexOf(kept), 1);
   return kept;
@@ -71,9 +75,9 @@ function isKeptForOthers(state: State, { worker_id }: WorkerRecord, entry: Waiti
 function failuresOf({ attempts, attempts_spent, max_attempts, not_before, deadline }: TaskRecord): Failures {
   const waiting_since = Math.max(not_before ?? 0, attempts.at(-1)?.ended_at ?? 0);
   const needs_another = attempts.some(({ cause }) => cause === "machine");
-  // A client that retries a task removes `not_before`: it wants an attempt now.
+  // A manual retry clears `not_before`, which tells us that the client wants an attempt immediately.
   const waits = not_before !== undefined && (needs_another || 2 * attempts_spent >= max_attempts);
-  // Of the time until a deadline, half is left for the workers that have failed the task.
+  // Wait at most halfway to the deadline, so that workers that have failed still have time to retry.
   const left = deadline === undefined ? WAIT_FOR_BUSY_MS : Math.max(0, deadline - waiting_since) / 2;
   return {
     failed: failedOn({ attempts }),

@@ -1,4 +1,7 @@
-/** By rules 9, an idle worker takes over the prefetched task that was submitted first, whatever its priority. */
+/**
+ * Finds the prefetched task that an idle worker takes over in version 9: the oldest one, regardless of
+ * priority.
+ */
 import type { TaskRecord } from "../records.ts";
 import type { Prefetched, Search } from "../scheduling/prefetched.ts";
 
@@ -8,7 +11,7 @@ export function oldestByRules9(
   search: Search,
 ): TaskRecord | undefined {
   let oldest: TaskRecord | undefined;
-  // A search that accepts nothing visits all tasks.
+  // Always return false, so that the search visits every task.
   const accepts = (task: TaskRecord): false => {
     if (task.sequence < (oldest?.sequence ?? Infinity) && search.accepts(task)) oldest = task;
     return false;

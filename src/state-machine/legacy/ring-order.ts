@@ -1,4 +1,7 @@
-/** The order of operations before version 4 of the rules: an operation is deleted only after all earlier ones. */
+/**
+ * The operation index before state machine version 4. It is a single ring, so an operation can be deleted
+ * only after all earlier ones.
+ */
 
 import type { Instant, OperationEntry, OperationRecord, RingPosition } from "../records.ts";
 import { type OperationOrder, operationOf } from "../state/operation-order.ts";

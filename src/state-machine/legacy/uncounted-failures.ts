@@ -1,6 +1,6 @@
 /**
- * Failures that spend no attempt by the rules of version 8. A machine's fault does not count while there is a worker that has
- * not failed the task. The first few transient failures do not count either.
+ * Decides which failures don't count toward `max_attempts` in state machine version 8. A machine fault
+ * doesn't count as long as some worker hasn't failed the task. Neither do the first few transient failures.
  */
 import type { AttemptRecord, FailureCause, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
@@ -10,7 +10,7 @@ import { type AttemptEnd, backoff, spends } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 
 const TRANSIENT_MAX = 5;
-/** After so many leases every failure counts, because workers with new ids can come forever. */
+/** After this many leases, every failure counts, because workers with new IDs could keep arriving forever. */
 const UNCOUNTED_GRANTS_MAX = 200;
 
 /** The workers that would probably fail the task again. */

@@ -1,18 +1,22 @@
 /**
- * Pauses of workers by the rules of versions 4 to 8. After ten different failed tasks in a row, a worker receives no tasks for a
- * pause, then up to ten, and then a longer pause if these fail too.
+ * Worker pauses in state machine versions 4 to 8. A worker is paused after failing ten different tasks in a
+ * row. It then receives up to ten more, and is paused for longer if those fail too.
  */
 import type { AttemptRecord, TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { State } from "../state/state.ts";
 import { spends } from "../state/task-lifecycle.ts";
 
-/** Different tasks that a worker can fail in a row before it is paused. */
+/** The number of different tasks that a worker can fail in a row before it is paused. */
 const FAILURES_MAX = 10;
 const PAUSE_FIRST_MS = 5_000;
 const PAUSE_MAX_MS = 60_000;
 
-/** @param before the task before the attempt ended */
+/**
+ * Counts a failure against the worker, and pauses it if necessary.
+ *
+ * @param before The task's record from before the attempt ended.
+ */
 export function recordFailureByRules8(state: State, before: TaskRecord, attempt: AttemptRecord): void {
   const worker = state.workers.get(attempt.worker_id);
   if (state.rules < RULE.pausesWorkers || worker === undefined || !spends(attempt)) return;
@@ -29,12 +33,15 @@ export function recordFailureByRules8(state: State, before: TaskRecord, attempt:
   }
 }
 
-/** How many more leases a worker may hold that was paused before. */
+/** Returns how many more leases a previously paused worker may take. */
 export function trialSlotsByRules8({ capacity }: State, { worker_id }: WorkerRecord): number {
   return Math.max(0, FAILURES_MAX - capacity.leases(worker_id).size);
 }
 
-/** Marks the worker as recovered, which only rules 9 do. The time always differs from the last one, because tasks compare it for equality. */
+/**
+ * Marks the worker as recovered, in version 9 only. The timestamp always increases, because tasks detect a
+ * recovery by checking whether it has changed.
+ */
 export function recoveryByRules9(
   { now, rules }: State,
   before: WorkerRecord | undefined,

@@ -1,4 +1,6 @@
-/** Registered circuits, as they may be shown to every token that has them. */
+/**
+ * Queries for registered circuits. The views are safe to show to any token that has access to the circuit.
+ */
 
 import { mayUseCircuit } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
@@ -6,7 +8,10 @@ import { type CircuitRecord, signalCount } from "../records.ts";
 import type { State } from "../state/state.ts";
 import type { CircuitView, Page, Query } from "../views.ts";
 
-/** Bounds the keys that one page reads, although it shows none. Keys with this many signals have up to 4 MB together. */
+/**
+ * Limits how much verifying key data one page reads. Listings omit the keys, but still have to load them, and
+ * keys with this many signals total up to 4 MB.
+ */
 const SIGNALS_READ_MAX = 16_384;
 
 export function circuitView({ circuits, tasks }: State, name: string, withInputs?: true): CircuitView | null {
@@ -17,8 +22,8 @@ export function circuitView({ circuits, tasks }: State, name: string, withInputs
 }
 
 /**
- * Lists the circuits that provers serve, without their keys, in order of their names. The cursor is the last name. Provers ask
- * for this list every few seconds.
+ * Lists the circuits that provers serve, sorted by name and without their keys. The cursor is the last name
+ * returned. Provers poll this list every few seconds.
  */
 export function circuitsPage(
   { circuits }: State,
@@ -39,7 +44,10 @@ export function circuitsPage(
   return { items: page.items };
 }
 
-/** Older routers name no capabilities, so they give no worker a circuit that needs one. */
+/**
+ * Returns the verifying key hashes of the named circuits, omitting those that require a missing capability.
+ * Older routers don't send capabilities, so their workers never receive such circuits.
+ */
 export function circuitKeys(
   { circuits }: State,
   { names, capabilities = [] }: Extract<Query, { readonly type: "circuit-keys" }>,

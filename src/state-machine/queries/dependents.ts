@@ -1,4 +1,7 @@
-/** The tasks that a bulk cancellation does not select, but that would fail with it. One query follows a limited number of edges. */
+/**
+ * Finds dependent tasks that a bulk cancellation doesn't select, but would cause to fail. Each query follows
+ * a limited number of edges.
+ */
 import { mayChange, maySee } from "../owners.ts";
 import type { State } from "../state/state.ts";
 import type { Dependents, DependentsQuery } from "../views.ts";
@@ -24,7 +27,8 @@ export function dependentsOf(state: State, { from, filter, by }: DependentsQuery
     const places = ids.filter((id) => !found.has(id)).map((id) => ({ task_id: id }));
     for (const [, child] of state.findTasks(places, { mayMatch: isBlocked })) {
       if (child?.status !== "blocked" || !maySee(child, by)) continue;
-      // A child that is cancelled itself is among the tasks from which the search begins.
+      // Skip children that are being canceled themselves, because they are already starting points of the
+      // search.
       if (matches(state, child, by === undefined ? filter : { ...filter, by }) && mayChange(child, by))
         continue;
       found.add(child.task_id);

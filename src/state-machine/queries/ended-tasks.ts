@@ -1,4 +1,7 @@
-/** Which of many tasks have ended. The open ones are in memory, so only the tasks in the answer are read from disk. */
+/**
+ * Reports which tasks in a list have finished. Open tasks are in memory, so only the tasks in the response
+ * are read from disk.
+ */
 import { maySee } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
 import { isWhole } from "../record-store.ts";

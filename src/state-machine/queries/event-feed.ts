@@ -1,7 +1,7 @@
 /**
- * The event feed, in log order: Critical events, which clients append, and system events, which the state machine produces. A
- * ring log holds the last ten thousand system events. Both are replicated, so they are equal on all replicas. Readers keep their
- * own cursor.
+ * The event feed. It merges `Critical` events, which clients append, with system events, which the state
+ * machine produces, in log order. A ring buffer holds the last 10,000 system events. Both kinds are
+ * replicated, so the feed is identical on all replicas. Each reader tracks its own cursor.
  */
 
 import type { Operations } from "../apply/operations.ts";
@@ -13,32 +13,35 @@ import { bucketsOf, Ring } from "../state/ring-log.ts";
 import type { State } from "../state/state.ts";
 
 export const SYSTEM_EVENTS_MAX = 10_000;
-/** Events read in one call. Some of them may be hidden from the reader. */
+/** The maximum number of events to scan in one call, including those hidden from the reader. */
 const LOOKED_AT_MAX = 1_000;
 const TEXTS_MAX = 500;
 
-/** Position of a reader: after the Critical event `seq` and, with system events, before the system event `ordinal`. */
+/**
+ * A reader's position: after the Critical event `seq` and, if it also reads system events, before the system
+ * event `ordinal`.
+ */
 export interface FeedCursor {
   readonly seq: number;
   readonly ordinal?: number;
   /** Items up to this position were already read from another replica, which may be ahead of this one. */
   readonly read_up_to?: FeedPosition;
-  /** {@link Feed.offset} when the reader gave that position. */
+  /** The value of {@link Feed.offset} when the reader supplied `read_up_to`. */
   readonly offset?: number;
-  /** The token of the reader. */
+  /** The reader's token. */
   readonly by?: Caller;
 }
 
 interface FeedItem {
   /**
-   * Position to continue after: `<log index>.<number within the entry>`, or the `seq` of a Critical event for readers without
-   * system events.
+   * The ID from which a reader can resume: `<log index>.<number within the entry>`, or the Critical event's
+   * `seq` if system events are excluded.
    */
   readonly id: string;
   readonly index: number;
-  /** The time of the log entry. System events of older code have none. */
+  /** The log entry's timestamp. Undefined for system events written by older code. */
   readonly time: Instant | undefined;
-  /** JSON text. */
+  /** The event as JSON text. */
   readonly text: string;
 }
 
@@ -61,7 +64,7 @@ export class Feed {
   readonly #system_events: Ring<SystemEventEntry>;
   /** The newest system event that was deleted. */
   #forgotten: FeedPosition | undefined;
-  /** All streams read the newest events, so the text of each is made once. */
+  /** Caches serialized events, because every stream reads the same recent ones. */
   readonly #texts = new Map<SystemEventEntry, string>();
 
   constructor(state: State, operations: Operations) {
@@ -97,23 +100,23 @@ export class Feed {
     return this.#state.imported?.offset ?? 0;
   }
 
-  /** The cursor up to which no further operation can appear, when the entry `applied` is the last one. */
+  /** Returns the cursor up to which the list of operations is final, given the last applied log index. */
   completeTo(applied: number): number {
     return this.#state.imported?.state === "begun" ? this.#operations.lastIndex : this.offset + applied;
   }
 
-  /** Number of events so far. Readers compare it to notice new ones. */
+  /** The total number of events so far. Readers watch it for changes to detect new events. */
   get length(): number {
     return this.#state.event_count + this.#system_events.kept[1];
   }
 
   /**
-   * A cursor to read from.
+   * Creates a cursor for reading the feed.
    *
-   * @param after id of an item, or a `seq`; absent: the oldest stored event
-   * @param reports whether to include system events
-   * @param by the reader
-   * @returns undefined if events after `after` were deleted
+   * @param after The item ID or `seq` to resume after. If omitted, reading starts at the oldest stored event.
+   * @param reports Whether to include system events.
+   * @param by The reader's token.
+   * @returns Undefined if some of the requested events have been deleted.
    */
   open(after: string | undefined, reports: boolean, by?: Caller): FeedCursor | undefined {
     const cursor = this.#open(after, reports);
@@ -150,9 +153,10 @@ export class Feed {
   }
 
   /**
-   * Up to `limit` items and about `characters_max` of text; undefined if the next ones were deleted.
+   * Reads up to `limit` items, totaling about `characters_max` characters at most. Returns undefined if the
+   * next items have been deleted.
    *
-   * @param up_to log index of the last entry to read
+   * @param up_to The index of the last log entry to include.
    */
   read(
     cursor: FeedCursor,
@@ -246,7 +250,8 @@ export class Feed {
     }
     const { operation_id, log_index } = body;
     if (name !== "operation.committed" || typeof operation_id !== "string") return text;
-    // The payload is stored only with the operation, and deleted with it.
+    // Add the payload from the operation's record. Events don't store a copy, so it disappears when the
+    // operation is deleted.
     const operation = this.#operations.record(operation_id);
     if (operation?.payload === undefined || operation.log_index !== log_index) return text;
     return `${text.slice(0, -3)},"payload":${operation.payload}}}}`;

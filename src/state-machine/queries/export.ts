@@ -1,7 +1,7 @@
 /**
- * Exports tokens, events, operations, tasks with their private inputs, and workers, as of one log entry. The export is read in pieces
- * while the state machine continues. An empty group can import it (`apply/import.ts`). Idempotency keys, counters and members
- * are not included.
+ * Exports tokens, events, operations, workers and tasks, including private inputs, as of one log entry. The
+ * export is read in chunks while the state machine keeps running, and can be imported into an empty cluster
+ * (`apply/import.ts`). It excludes idempotency keys, counters and membership.
  */
 import type { Operations } from "../apply/operations.ts";
 import type { ExportedRecords, ExportLine, RecordType } from "../export-format.ts";
@@ -11,14 +11,17 @@ import { type Overflow, positionOf, type ReadSnapshot } from "../state/read-snap
 import type { State } from "../state/state.ts";
 import { isValidAt } from "../token-records.ts";
 
-/** Values that the host provides. */
+/** The export's header fields and options, which the replica provides. */
 export type ExportPlace = Pick<
   Extract<ExportLine, { readonly type: "export" }>,
   "export_id" | "cluster_id" | "applied_index"
 > & { readonly overflow?: Overflow };
 
 export interface Export {
-  /** The next lines, about `characters` long; undefined if too many records have changed since the start. */
+  /**
+   * Returns the next chunk of lines, about `characters` long, or undefined if too many records have changed
+   * since the export began.
+   */
   next(characters: number): { readonly text: string; readonly done: boolean } | undefined;
   /** Releases the snapshot. */
   close(): void;
@@ -29,7 +32,7 @@ const TABLES = ["tasks", "inputs", "events", "operations", "circuit_definitions"
 /** The number of keys that are read at a time. */
 const PLACES = 256;
 
-/** Position of a record in the order of its table. */
+/** A record's key, and its position in the table's order. */
 interface Place {
   readonly position: number;
   readonly key: string;
@@ -65,7 +68,10 @@ export function startExport(
   };
 }
 
-/** Reads the counters at once and the records lazily, from the snapshot. */
+/**
+ * Generates the export's lines. Counters are captured immediately, while records are read lazily from the
+ * snapshot.
+ */
 function linesOf(
   state: State,
   operations: Operations,
@@ -75,7 +81,8 @@ function linesOf(
   const { now, event_count, events_forgotten, last_sequence } = state;
   const workers = state.workers.sorted();
   const circuits = state.circuits.all();
-  // Valid secrets come first. An ended one may be that of the operator who imports the export, and another must then go on.
+  // Export valid secrets first. Importing a revoked or expired secret may invalidate the importing operator's
+  // own token, and another token must then be able to resume the import.
   const tokens = state.tokens
     .all()
     .map(({ log_index: _, ...token }) => token)
@@ -120,7 +127,7 @@ function linesOf(
     }
   }
 
-  /** The kinds of records stand in the order in which an import needs them. */
+  /** The record types, in the order in which an import needs them. */
   const records: { readonly [Type in RecordType]: Iterable<ExportedRecords[Type]> } = {
     token: tokens,
     file: filesOf(state, snapshot),
@@ -162,7 +169,7 @@ function inputOf(snapshot: ReadSnapshot, { task_id }: TaskRecord): Pick<TaskReco
   return { input: kept.input };
 }
 
-/** Yields the files at the time of the snapshot, in order of their ids. It finds them as {@link inOrder} does. */
+/** Yields the files as of the snapshot, sorted by ID, using the same approach as {@link inOrder}. */
 function* filesOf(state: State, snapshot: ReadSnapshot): Generator<ExportedRecords["file"]> {
   for (let after: string | undefined = ""; after !== undefined; ) {
     const current: readonly string[] = state.keys("files", after, PLACES);
@@ -178,8 +185,8 @@ function* filesOf(state: State, snapshot: ReadSnapshot): Generator<ExportedRecor
 }
 
 /**
- * The records of a table at the time of the snapshot, in order of their positions. Finds them by the current keys, and by the
- * keys of records that have changed since.
+ * Yields a table's records as of the snapshot, in position order. It merges the table's current keys with the
+ * keys of records that have changed since the snapshot.
  */
 function* inOrder<T extends Exported>(
   snapshot: ReadSnapshot,

@@ -1,4 +1,4 @@
-/** The files that a caller owns, with what keeps each of them. */
+/** Lists a caller's files, along with the holds, tasks and circuits that keep each one alive. */
 
 import { circuitsWith, managedBy } from "../file-access.ts";
 import { type FileRecord, type FileView, partLength } from "../file-records.ts";
@@ -7,7 +7,10 @@ import { CIRCUITS } from "../state/file-register.ts";
 import type { State } from "../state/state.ts";
 import type { Page } from "../views.ts";
 
-/** The most records that one page reads. They may all belong to other tokens, so a page can be empty. */
+/**
+ * The maximum number of records to scan for one page. They may all belong to other tokens, so a page can be
+ * empty.
+ */
 const READ_MAX = 2_000;
 
 function viewOf(state: State, file: FileRecord, by: Caller | undefined): FileView {

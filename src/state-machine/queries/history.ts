@@ -1,4 +1,4 @@
-/** The history of the group's work as columns over time. */
+/** Returns the cluster's work history as columnar time series. */
 import type { State } from "../state/state.ts";
 import {
   busiest,
@@ -10,10 +10,10 @@ import {
 } from "../state/work-history.ts";
 import type { CircuitHistory, HistoryView, Query } from "../views.ts";
 
-/** Only so many circuits get columns of their own, so that the answer stays below a megabyte. */
+/** The maximum number of circuits that get their own series, which keeps the response under a megabyte. */
 export const COLUMNS_CIRCUITS_MAX = 8;
 
-/** An answer that would be larger with the fine bins has only the coarse ones. */
+/** If a response would contain more numbers than this, it uses only the coarse histogram bins. */
 const NUMBERS_MAX = (COLUMNS_CIRCUITS_MAX + 1) * COUNTED.end * SCALES.minute.kept;
 const ALL_BOUNDS_MS = [...DURATION_BOUNDS_MS, ...FINE_BOUNDS_MS].sort((a, b) => a - b);
 

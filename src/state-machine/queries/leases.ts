@@ -1,4 +1,4 @@
-/** What the leader needs to know of leases beyond their records. */
+/** Derived information about leases that the leader needs in addition to their records. */
 import { takesResult } from "../apply/leases.ts";
 import type { LeaseGrant, StartAdvice } from "../outcomes.ts";
 import type { Instant, TaskRecord } from "../records.ts";
@@ -8,9 +8,15 @@ import type { LeaseView } from "../views.ts";
 import { advised, startAdvice } from "./start-advice.ts";
 
 export interface Running {
-  /** When the circuit's oldest current attempt was granted, or began to prove. Absent: there is none. */
+  /**
+   * When the circuit's oldest running attempt started proving, or else when it was granted. Omitted if none
+   * is running.
+   */
   readonly since?: Instant;
-  /** Average of its recent proofs, without loads and failures; absent until there was one. */
+  /**
+   * The circuit's average recent proving time, excluding key loads and failures. Undefined until its first
+   * proof.
+   */
   readonly usual_ms?: number | undefined;
 }
 
@@ -21,17 +27,17 @@ export class LeaseQueries {
     this.#state = state;
   }
 
-  /** The current leases by the end of their task's `max_runtime_ms`. */
+  /** The current leases, ordered by when they exceed their task's `max_runtime_ms`. */
   get deadlines(): Pick<Deadlines, "overdue" | "isOverdue" | "nextAfter"> {
     return this.#state.tasks.deadlines;
   }
 
-  /** Leases that came with an import and that no heartbeat has listed, by the time of the import. */
+  /** Imported leases that no heartbeat has listed yet, ordered by import time. */
   get imported(): Pick<Deadlines, "first" | "overdue"> {
     return this.#state.tasks.imported;
   }
 
-  /** Number of leased tasks that wait for the end of another proof. */
+  /** Returns how many leased tasks are waiting for another proof to finish. */
   prefetched(): number {
     return this.#state.tasks.prefetched.size;
   }
@@ -55,7 +61,10 @@ export class LeaseQueries {
     return takesResult(this.#state, task);
   }
 
-  /** Returns a function that is valid for one query. A task that waits behind another proof does not count as running. */
+  /**
+   * Returns a lookup of each circuit's running proofs, valid only for the current query. Prefetched tasks
+   * don't count as running.
+   */
   running(): (circuit: string) => Running {
     const oldest = new Map<string, Instant>();
     for (const { task, attempt } of this.#state.leases()) {

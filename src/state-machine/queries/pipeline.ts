@@ -1,4 +1,7 @@
-/** The tasks that are connected with a task through `after`. Their number and the bytes that are read for them are limited. */
+/**
+ * Finds a task's pipeline: all tasks connected to it through `after`. Both the number of tasks and the bytes
+ * read are limited.
+ */
 import { PIPELINE_TASKS_MAX, parentIds } from "../graph-records.ts";
 import { lacksResult } from "../graphs/blocking.ts";
 import { type Caller, maySee } from "../owners.ts";
@@ -11,7 +14,10 @@ const READ_BYTES_MAX = 8_000_000;
 /** The estimated size of an ordinary record. */
 const RECORD_BYTES = 2_048;
 
-/** Yields the ancestors first, and otherwise the nearest tasks. A task that is gone or hidden is undefined. */
+/**
+ * Yields connected tasks, ancestors first and then by distance. Yields undefined for tasks that are deleted
+ * or hidden from the caller.
+ */
 function* connected(
   state: State,
   start: TaskRecord,
@@ -31,7 +37,7 @@ function* connected(
     yield task;
     if (task === undefined) continue;
     parents.push(...parentIds(task));
-    // More children than these are never reached, because the caller stops at the limit.
+    // There is no need to collect more children, because the caller stops at this limit.
     if (children.size <= PIPELINE_TASKS_MAX)
       for (const child_id of state.graphs.children(task_id, 0, PIPELINE_TASKS_MAX + 1))
         children.add(child_id);

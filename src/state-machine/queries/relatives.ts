@@ -1,4 +1,4 @@
-/** The relatives of a task, and who may fetch the result of a parent. */
+/** Queries for a task's parents and children, and for a parent's result. */
 import { leasedParents } from "../file-access.ts";
 import { type Caller, maySee, mayUseCircuit } from "../owners.ts";
 import type { OpenTask } from "../record-store.ts";
@@ -32,7 +32,10 @@ export function relativesOf(
   return { parents, children, open_children: open, ...(next < total && { next_cursor: String(next) }) };
 }
 
-/** Shows the result of a task to its owner, to operators, and to a prover that has the lease of one of its children. */
+/**
+ * Returns a task's result if the caller is its owner, an operator, or a prover that holds a lease on one of
+ * its children.
+ */
 export function resultFor(
   state: State,
   { task_id, by, prover }: { readonly task_id: string; readonly by?: Caller; readonly prover: boolean },

@@ -1,4 +1,4 @@
-/** Advises a worker in which order to start its leases, and which of them not to start. */
+/** Tells a worker what order to start its leases in, and which ones not to start. */
 import { isHalted } from "../apply/prefetching.ts";
 import { overtakes } from "../apply/urgency.ts";
 import type { LeaseGrant, StartAdvice } from "../outcomes.ts";
@@ -9,8 +9,10 @@ import { isPrefetched } from "../state/task-lifecycle.ts";
 import type { LeaseView } from "../views.ts";
 
 /**
- * Returns a function that gives the advice for any lease of one worker.
- * @param unstarted the worker's leases whose proofs have not begun, in the order in which it holds or receives them
+ * Returns a function that provides the start advice for any of one worker's leases.
+ *
+ * @param unstarted The leases that the worker hasn't started proving, in the order in which it holds or
+ *   receives them.
  */
 export function startAdvice(
   state: State,
@@ -18,7 +20,8 @@ export function startAdvice(
 ): (lease: LeaseView) => StartAdvice {
   const overtaken = new Map<string, string>();
   const order: LeaseView[] = [];
-  // A task that ranks after all earlier ones overtakes none. That is the usual case, and it needs no search.
+  // Fast path for the usual case: a task that ranks behind all earlier ones can't overtake any, so we skip
+  // the search.
   let last: TaskRecord | undefined;
   for (const lease of unstarted) {
     if (last === undefined || ranksBefore(last, lease.task)) last = lease.task;
@@ -28,13 +31,16 @@ export function startAdvice(
   }
   return ({ task, attempt }) => {
     const ahead_of = overtaken.get(attempt.lease_id);
-    // A worker that reports no phases starts each task at once.
+    // A worker that doesn't report phases starts every task immediately, so it can't be halted.
     const halted = attempt.phase !== undefined && isHalted(state, task, attempt.worker_id);
     return { ...(ahead_of && { ahead_of }), ...(halted && { halted }) };
   };
 }
 
-/** Adds the advice to the leases of one answer. It assumes that the worker has received all its other leases. */
+/**
+ * Adds start advice to the leases in one response, assuming that the worker has already received all its
+ * other leases.
+ */
 export function advised(state: State, grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
   const first = state.lease(grants[0]?.lease_id ?? "")?.attempt;
   if (first === undefined) return grants;

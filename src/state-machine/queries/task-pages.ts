@@ -1,7 +1,9 @@
 /**
- * Pages of tasks that match a filter. The number of items, their size and the bytes read for a page are limited, because the
- * leader's thread does this work. A page can therefore be short or even empty and still have a cursor. Open tasks are filtered in
- * memory; ended ones are read from disk, and parsed only if their text has the words of the filter.
+ * Paginated task searches. They block the leader's thread, so we limit each page's item count, size and bytes
+ * read. A page can therefore be short or even empty and still have a cursor.
+ *
+ * Open tasks are filtered in memory. Finished tasks are read from disk, and parsed only if their JSON
+ * contains the filter's terms.
  */
 
 import { type Caller, mayChange, maySee, type WithCaller } from "../owners.ts";
@@ -18,27 +20,34 @@ import { waitDetailsIn } from "./waiting.ts";
 type TasksQuery = Omit<Extract<Query, { readonly type: "tasks" }>, "type">;
 type ChangeableQuery = Omit<Extract<Query, { readonly type: "changeable" }>, "type">;
 
-/** Estimated bytes read for one page: about a thousand ended tasks with small inputs, or 20 ms. */
+/**
+ * The read budget for one page, in estimated bytes. It covers about a thousand finished tasks with small
+ * inputs, or 20 ms.
+ */
 export const READ_BYTES_MAX = 2 * 1024 * 1024;
-/** Cost of a task that is in memory. */
+/** The budget charged for checking a task that is in memory. */
 const LOOK_BYTES = 64;
-/** Cost of an entry in a bucket. */
+/** The budget charged for checking an index entry without reading its task. */
 const ENTRY_BYTES = 256;
-/** Cost of a row that was not found or not parsed. */
+/** The budget charged for a row that was missing or didn't need parsing. */
 const MISS_BYTES = 1_536;
-/** Estimated size of an ended task without its input. */
+/** The estimated size of a finished task, excluding its input. */
 const RECORD_BYTES = 2_048;
 
 const OPEN: ReadonlySet<string> = new Set(statusesIn("waiting", "leased"));
 
-/** @param id a part of an id, or its beginning and its end with `…` between them; absent: any */
+/**
+ * Returns a predicate for task IDs.
+ *
+ * @param id A substring, or a prefix and suffix separated by `…`. If omitted, every ID matches.
+ */
 export function idMatcher(id = ""): (task_id: string) => boolean {
   const [first = "", last] = id.split("…");
   return (task_id) =>
     last === undefined ? task_id.includes(first) : task_id.startsWith(first) && task_id.endsWith(last);
 }
 
-/** Lists tasks, the newest first. The cursor is the sequence of the last task that was read. */
+/** Lists tasks, newest first. The cursor is the sequence number of the last task that was read. */
 export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
   const { limit, cursor, statuses, id, name, unmatched } = query;
   const before = cursor === undefined ? undefined : Number(cursor);
@@ -52,7 +61,8 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
     hasId(task.task_id) &&
     matches(state, task, query) &&
     (!unmatched || waitDetails(task).unmatched === true);
-  // The index of waiting tasks has no names. A search reads their records instead, until the page has used its bytes.
+  // The index of waiting tasks doesn't include names, so a search by name reads their records until the
+  // page's budget runs out.
   const candidates = name === undefined ? limit : READ_BYTES_MAX / RECORD_BYTES;
   const arrivals: Iterable<Arrival> =
     unmatched || statuses?.every((status) => OPEN.has(status)) === true
@@ -75,8 +85,9 @@ export function tasksPage(state: State, query: TasksQuery): Page<TaskSummary> {
 }
 
 /**
- * Ids of the tasks that can be cancelled, retried or deleted: the open ones by `sequence`, then the ended ones by the time of their end,
- * the newest first. The cursor is a sequence, or `e` and the position among the ended tasks.
+ * Lists the IDs of tasks that can be canceled, retried or deleted, newest first: open tasks by `sequence`,
+ * then finished tasks by finish time. The cursor is either a sequence number, or `e` followed by a position
+ * in the queue of finished tasks.
  */
 export function changeablePage(state: State, query: ChangeableQuery): ChangeablePage {
   const { action, cursor } = query;
@@ -104,14 +115,17 @@ function openPage(
   return byOwner(found, by);
 }
 
-/** Ids of the tasks that the caller may change, and the number of the others. */
+/** Returns the IDs of the tasks that the caller may change, and a count of the rest. */
 function byOwner(found: readonly OpenTask[], by: Caller | undefined): ChangeablePage {
   const items = found.filter((task) => mayChange(task, by)).map(({ task_id }) => task_id);
   const others = found.length - items.length;
   return others === 0 ? { items } : { items, others };
 }
 
-/** The queue of ended tasks has their statuses, so tasks with another status are not read. */
+/**
+ * Returns a page of finished tasks. Their queue records each status, so tasks with the wrong status are
+ * skipped without being read.
+ */
 function endedPage(state: State, query: ChangeableQuery, before: number): ChangeablePage {
   const { statuses, limit, by } = query;
   function* places(): Iterable<EndedEntry & { readonly ordinal: number }> {
@@ -127,14 +141,17 @@ function endedPage(state: State, query: ChangeableQuery, before: number): Change
       return { ...byOwner(found, by), next_cursor: `e${last}` };
     last = entry.ordinal;
     read += wanted(entry) ? costOf(task) : ENTRY_BYTES;
-    // A task that was retried and ended again has a newer entry.
+    // Skip stale entries. A task that was retried and finished again has a newer one.
     const isCurrent = task?.status === entry.status && isWhole(task) && task.completed_at === entry.at;
     if (isCurrent && matches(state, task, query)) found.push(task);
   }
   return byOwner(found, by);
 }
 
-/** Returns up to one more than `limit`, so that the caller sees whether another page follows. */
+/**
+ * Returns the newest matching open tasks. It returns up to `limit + 1`, so that the caller can tell whether
+ * there is another page.
+ */
 function newestOpen(
   state: State,
   before = Number.POSITIVE_INFINITY,
@@ -178,7 +195,10 @@ export function matches(state: State, task: OpenTask, filter: TaskFilter & WithC
   return worker_id === undefined || task.attempts.some(isAttemptOf(state, task, worker_id));
 }
 
-/** A pool's id covers the workers of its commands. A pool that was stopped has removed them, so only their names are left. */
+/**
+ * Returns a predicate for attempts made by a worker, or by any worker of the pool with this ID. A stopped
+ * pool has removed its workers' records, so in that case we have to go by their names.
+ */
 function isAttemptOf(state: State, { circuit }: OpenTask, id: string) {
   return ({ worker_id }: Pick<AttemptRecord, "worker_id">): boolean => {
     if (!worker_id.startsWith(`${id}.`)) return worker_id === id;
@@ -189,7 +209,10 @@ function isAttemptOf(state: State, { circuit }: OpenTask, id: string) {
   };
 }
 
-/** Tells from the JSON text of a record whether it can match, which is several times faster than parsing it. */
+/**
+ * Returns a prefilter that rules out records by their JSON text, which is several times faster than parsing
+ * them.
+ */
 function textMatcher(filter: TaskFilter & Pick<TasksQuery, "name">): (json: string) => boolean {
   const { statuses, circuit, worker_id, tag, name } = filter;
   const field = (key: string, value: string): string => `"${key}":${JSON.stringify(value)}`;

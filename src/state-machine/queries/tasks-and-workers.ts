@@ -1,4 +1,4 @@
-/** Tasks and workers without the fields that the caller may not see. */
+/** Builds views of tasks and workers, omitting the fields that the caller isn't allowed to see. */
 import { shownFiles } from "../file-access.ts";
 import { type Caller, mayChange, maySee, mayUseCircuit } from "../owners.ts";
 import { PageBuilder } from "../page-builder.ts";
@@ -15,7 +15,7 @@ import type { AttemptView, LeaseStanding, LeaseView, Page, Query, TaskView, Work
 
 type WorkersQuery = Omit<Extract<Query, { readonly type: "workers" }>, "type">;
 
-/** Lists workers in order of their ids. The cursor is the last id. */
+/** Lists workers, sorted by ID. The cursor is the last ID returned. */
 export function workersPage(
   state: State,
   { limit, cursor, by, states, circuit }: WorkersQuery,
@@ -86,7 +86,10 @@ export function leaseStanding({ task, attempt }: LeaseView): LeaseStanding {
   };
 }
 
-/** Labels can name hosts and processes, so only callers who may change the worker see them. */
+/**
+ * Returns a worker as the caller may see it. Labels can reveal hosts and processes, so they are shown only to
+ * callers that may modify the worker.
+ */
 export function workerView(state: State, worker: WorkerRecord, by: Caller | undefined): WorkerView {
   const {
     boot_id: _,
@@ -112,7 +115,10 @@ export function workerView(state: State, worker: WorkerRecord, by: Caller | unde
   };
 }
 
-/** A worker seems broken if it fails task after task, or if its last failure counts as the machine's. */
+/**
+ * Returns failure details if the worker appears to be broken: either it has many consecutive failures, or its
+ * last failure was blamed on the machine.
+ */
 export function failingOf(state: State, worker: WorkerRecord, by?: Caller): Pick<WorkerView, "failing"> {
   const { worker_id, final_errors, failed_task } = worker;
   const failures = failuresInARow(worker);

@@ -1,4 +1,4 @@
-/** What an open task waits for. */
+/** Determines what an open task is waiting for. */
 
 import { isWhole, type OpenTask } from "../record-store.ts";
 import { type AttemptRecord, type Instant, isDoubted, type TaskRecord } from "../records.ts";
@@ -20,8 +20,9 @@ const OF_PHASE = {
 } as const satisfies Record<NonNullable<AttemptRecord["phase"]>, Wait["for"]>;
 
 /**
- * Returns a function that is valid for one query, because it looks at the workers only once for each circuit. An index entry
- * gets only the flags; a whole record also gets its reason for waiting and its time limit.
+ * Returns a function that explains why a task is waiting. It caches worker matches per circuit, so it is
+ * valid only for the current query. Given an index entry, it returns just the flags; given a full record, it
+ * adds the reason and the time limit.
  */
 export function waitDetailsIn(state: State): (task: OpenTask) => WaitDetails {
   const { queue } = state.tasks;
@@ -99,7 +100,10 @@ function queuedWait(state: State, task: TaskRecord): Wait {
   return { for: "other-worker", ...(until !== undefined && { until }) };
 }
 
-/** The task waits for a worker. If a worker has said that it cannot prove the circuit, the answer names it. */
+/**
+ * Returns the wait reason for a circuit with no workers. If a worker has reported that it can't prove the
+ * circuit, includes that worker's ID.
+ */
 function noWorker({ workers, capacity }: State, circuit: string): Wait {
   if (capacity.workers.total === capacity.workers.dead) return { for: "worker", no_workers: true };
   for (const { worker_id, state, problems } of workers.all()) {

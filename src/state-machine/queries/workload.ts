@@ -1,4 +1,7 @@
-/** How much work each circuit has: the slots that an autoscaler should provide, and the time until the work is done. */
+/**
+ * Estimates each circuit's workload: how many slots an autoscaler should provide, and how long the work will
+ * take.
+ */
 import { provedInARow } from "../apply/failures.ts";
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { slotUse } from "../pools.ts";
@@ -10,9 +13,9 @@ import { failingOf } from "./tasks-and-workers.ts";
 
 export interface Workload {
   readonly wanted_slots: number;
-  /** The time that the present workers need for the running and due tasks; absent if it is unknown. */
+  /** How long the current workers need to finish the running and due tasks. Omitted if unknown. */
   readonly finish_ms?: number;
-  /** All workers of the circuit seem broken, and this one has failed most. */
+  /** Set if all of the circuit's workers appear to be broken. Identifies the one with the most failures. */
   readonly broken?: { readonly worker_id: string; readonly error?: string | undefined };
 }
 
@@ -20,9 +23,12 @@ export interface Workload {
 interface Tasks {
   /** How long each running proof has run. */
   readonly running_ms: number[];
-  /** Tasks that wait for a slot, in the queue or at a worker. */
+  /** Tasks waiting for a slot, whether queued or prefetched. */
   queued: number;
-  /** Tasks that have failed twice, or that no worker can take. More machines may not help them, so they are not counted above. */
+  /**
+   * Tasks that have failed twice (doubted) or that no worker can take (unmatched). They are counted
+   * separately, because more machines may not help.
+   */
   doubted: number;
   doubted_running: number;
   unmatched: number;
@@ -31,12 +37,15 @@ interface Tasks {
 }
 
 /**
- * Stands in for the workers of a circuit that has none. So a task that needs a label or a key starts one machine, which shows whether
- * the fleet has it.
+ * The worker that we assume for a circuit that has none. Tasks that need a label or key don't match it, so
+ * they start only one machine, which reveals whether the fleet meets their requirements.
  */
 const PLAIN_POOL: Traited = { labels: {}, capabilities: ["files", PARENTS_CAPABILITY] };
 
-/** Lists the circuits that have due or leased tasks. Its cost grows with the leases and workers, and not with the waiting tasks. */
+/**
+ * Returns the workload of each circuit that has due or leased tasks. The cost depends on the number of leases
+ * and workers, but not on the number of waiting tasks.
+ */
 export function workloads(state: State, now: Instant, target_ms: number): ReadonlyMap<string, Workload> {
   return new Map(
     Array.from(tasksByCircuit(state, now), ([circuit, tasks]): [string, Workload] => {
@@ -50,10 +59,16 @@ export function workloads(state: State, now: Instant, target_ms: number): Readon
   );
 }
 
-/** One failure can be the task's, whatever its cause. */
+/**
+ * The minimum number of consecutive failures for a worker to count as broken. A single failure may be the
+ * task's fault, whatever cause was reported.
+ */
 const BROKEN_FROM = 2;
 
-/** Reads the last failed task of only one worker, because a whole fleet can be broken. */
+/**
+ * If all of a circuit's workers appear to be broken, returns the worst one. We read only that worker's last
+ * failed task, because an entire fleet can be broken.
+ */
 function brokenWorker(state: State, circuit: string): Workload["broken"] {
   let worst: WorkerRecord | undefined;
   for (const worker of state.capacity.serving(circuit, "")) {
@@ -62,7 +77,7 @@ function brokenWorker(state: State, circuit: string): Workload["broken"] {
   }
   if (worst === undefined) return undefined;
   const { failing } = failingOf(state, worst);
-  // The worker may still be good for its other circuits.
+  // Check that it is failing this circuit, because a worker can fail one circuit and still prove others.
   const fails_it =
     worst.streaks?.some(([name]) => name === circuit) ||
     state.task(failing?.task_id ?? "")?.circuit === circuit;
@@ -102,7 +117,8 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
     const tasks = tasksOf(task.circuit);
     const { worker_id, phase, granted_at, proving_at = granted_at } = attempt;
     const { max_concurrent_tasks = 1, prefetch = 0 } = workers.get(worker_id) ?? {};
-    // A worker holds more leases than it has slots. If all counted as running, each new machine would ask for a further one.
+    // A worker can hold more leases than it has slots. If we counted them all as running, every new machine
+    // would trigger a request for another.
     const place = `${task.circuit} ${worker_id}`;
     const runs = phase !== "waiting" && begun.get(place) < max_concurrent_tasks - prefetch;
     if (runs) begun.add(place, 1);
@@ -115,12 +131,13 @@ function tasksByCircuit(state: State, now: Instant): ReadonlyMap<string, Tasks> 
 
 function wantedSlots(tasks: Tasks, usual_ms: number, target_ms: number): number {
   const { running_ms, queued, doubted, doubted_running, unmatched, proved } = tasks;
-  // A task fills at most one slot. A proof that runs longer than usual counts with its age, so that the queue does not wait for it.
+  // A task fills at most one slot. An unusually long proof counts for its elapsed time, so that queued tasks
+  // get other slots instead of waiting for it.
   const workOf = (age_ms: number): number => Math.min(Math.max(usual_ms, age_ms), target_ms);
   const work_ms = running_ms.reduce((sum, age_ms) => sum + workOf(age_ms), queued * workOf(0));
   const slotsFor = (ms: number): number => Math.ceil(ms / target_ms);
   const usual = slotsFor(work_ms + (doubted + doubted_running) * workOf(0));
-  // The doubted tasks get one slot, and each of their proofs doubles it.
+  // Doubted tasks share one slot at first, and that number doubles each time one of them is proved.
   const trusted = Math.min(usual, slotsFor(work_ms) + 2 ** proved);
   const least = slotsFor(work_ms) + Math.min(doubted + doubted_running + unmatched, 1);
   return Math.max(trusted, least, running_ms.length + doubted_running);
@@ -130,7 +147,7 @@ function finishMs(tasks: Tasks, usual_ms: number | undefined, slots: number): nu
   const { running_ms, doubted, doubted_running, proved } = tasks;
   const queued = tasks.queued + (proved > 0 ? doubted + doubted_running : 0);
   if (usual_ms === undefined || queued + running_ms.length === 0) return undefined;
-  // The slots begin the queued tasks in turn, in the order in which they become free.
+  // Assume that slots take the queued tasks round-robin, in the order in which they become free.
   const left_ms = running_ms.map((age_ms) => Math.max(0, usual_ms - age_ms)).sort((a, b) => a - b);
   const longest_ms = left_ms.at(-1) ?? 0;
   if (queued === 0) return longest_ms;

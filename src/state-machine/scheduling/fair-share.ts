@@ -9,7 +9,7 @@
 import type { ChangeCosts } from "../commands.ts";
 import type { CircuitShare, Instant } from "../records.ts";
 
-/** When circuits compete for a worker, each point of a task's priority is subtracted as this much from its circuit's used worker time. */
+/** When circuits compete for a worker, each point of a task's priority gives its circuit this much credit. */
 export const PRIORITY_RUN_MS = 1_000;
 /**
  * Caps the credit of a circuit that has received less worker time than the others. The cap exceeds the largest difference that priorities can
@@ -21,14 +21,14 @@ export const CREDIT_MS_MAX = 300_000;
  * switches back when that circuit is ahead by as much. Loading keys therefore takes at most a twentieth of a worker's time.
  */
 export const LEAD_FACTOR = 10;
-/** Caps the time that is assumed for loading a proving key, because workers report that time themselves and can state any value. */
+/** Caps the assumed key load time, because workers report it themselves and could send any value. */
 export const CHANGE_MS_MAX = 3_600_000;
 /** Assumed run time until the first attempt has ended. */
 const RUN_MS_FIRST = 1_000;
 /** The weight of the latest run time in the exponential moving average. */
 const RUN_WEIGHT = 1 / 8;
 
-/** Returns the time that a worker has stated for loading this circuit's key, or 0. */
+/** Returns the worker's reported load time for this circuit's key, or 0. */
 export function changeMs(costs: ChangeCosts | undefined, circuit: string): number {
   return costs && Object.hasOwn(costs, circuit) ? Math.min(costs[circuit] ?? 0, CHANGE_MS_MAX) : 0;
 }
@@ -63,15 +63,18 @@ export class FairShare {
     return this.#shares.get(circuit)?.run_ms ?? RUN_MS_FIRST;
   }
 
-  /** The average run time of recent successful proofs. State from older rules has only the average of all attempts, which is used instead. */
+  /**
+   * Returns the average run time of recent successful proofs. For state from older versions, falls back to
+   * the average of all attempts.
+   */
   usualMs(circuit: string): number | undefined {
     const { run_ms, usual_ms = run_ms }: Partial<CircuitShare> = this.#shares.get(circuit) ?? {};
     return usual_ms ?? undefined;
   }
 
   /**
-   * Call it when a circuit has waiting tasks again. It raises the circuit's used worker time to the lowest among the other `waiting` circuits,
-   * so that the circuit earns no credit for the time in which it had no tasks.
+   * Raises a circuit's used worker time to the lowest among the other `waiting` circuits, so that it earns no
+   * credit for having been idle. Call this when the circuit has waiting tasks again.
    */
   startWaiting(circuit: string, waiting: readonly string[]): void {
     const served = waiting.map((other) => this.servedMs(other));
@@ -79,7 +82,7 @@ export class FairShare {
     this.set(circuit, Math.max(this.servedMs(circuit), equal));
   }
 
-  /** Adds the run time of an ended attempt to the average. */
+  /** Adds a finished attempt's run time to the average. */
   recordRun(circuit: string, ms: Instant): void {
     const share = this.#shares.get(circuit);
     this.#shares.set(circuit, { served_ms: 0, ...share, run_ms: average(share?.run_ms, ms) });
@@ -111,7 +114,10 @@ export class FairShare {
   }
 }
 
-/** Chooses the circuits for the tasks that one pull is granted. It charges worker time to a private copy, which `commit` writes back. */
+/**
+ * Chooses which circuits to serve during one pull. It charges worker time to a private copy of the shares,
+ * which `commit` writes back.
+ */
 export class Round {
   readonly #shares: FairShare;
   readonly #taken = new Map<string, number>();

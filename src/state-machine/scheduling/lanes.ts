@@ -23,7 +23,10 @@ export interface Lane<Entry> {
   retries?: Retries<Entry> | undefined;
 }
 
-/** The estimated memory of one queue with its heap and map entries, and that of one entry of `#prefixes` without its text. */
+/**
+ * The estimated memory used by one lane, including its heap and map entries, and by one `#prefixes` entry,
+ * excluding its text.
+ */
 const LANE_BYTES = 600;
 const PREFIX_BYTES = 100;
 const NO_NEEDS: readonly string[] = [""];
@@ -44,7 +47,7 @@ export class Lanes<Entry> {
   readonly #line: Map<string, number>;
   readonly #before: (a: Entry, b: Entry) => boolean;
 
-  /** @param line the stored round-robin order of the tenants, when the queue is rebuilt after a restart */
+  /** @param line The stored round-robin order of tenants, used to rebuild the queue after a restart. */
   constructor(before: (a: Entry, b: Entry) => boolean, line: readonly string[] = []) {
     this.#before = before;
     this.#line = new Map(line.map((tenant) => [tenant, 0]));

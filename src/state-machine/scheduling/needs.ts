@@ -1,6 +1,7 @@
 /**
- * Matches tasks to workers. A trait is a label or a capability, written as one line of text. A task's needs are the traits that it requires,
- * sorted and joined, so tasks with equal requirements have equal texts. A worker can take a task if it has every trait in the needs.
+ * Matches tasks to workers. A "trait" is a label or capability, encoded as one line of text. A task's "needs"
+ * are its required traits, sorted and concatenated, so that equal requirements produce equal strings. A
+ * worker can take a task if it has all of those traits.
  */
 import { PARENTS_CAPABILITY } from "../graph-records.ts";
 import { isWhole, type OpenTask } from "../record-store.ts";
@@ -14,8 +15,8 @@ function sortedTraits({ labels, capabilities = [] }: Traited): readonly string[]
 }
 
 /**
- * Returns the labels and capabilities that a task requires, as one text. A task of which only the index entry is in memory has that text
- * stored. It is empty if any worker of the circuit can take the task.
+ * Returns the labels and capabilities that a task requires as a single string, which is empty if any of the
+ * circuit's workers can take it. Index entries store this string precomputed.
  */
 export function needsOf(task: OpenTask): string {
   if (!isWhole(task)) return task.needs ?? "";

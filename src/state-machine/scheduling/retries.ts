@@ -16,7 +16,7 @@ export interface RetryGroup<Entry> {
   tasks: number;
 }
 
-/** The worker that asks for a task, with the conditions of its request. */
+/** The worker that is pulling a task, and the constraints on that pull. */
 export interface Asker {
   readonly worker: WorkerRecord;
   /** Whether the worker may get tasks that have failed twice. */
@@ -78,8 +78,9 @@ export class Retries<Entry> {
   }
 
   /**
-   * The first due task that the worker may take.
-   * @param top gives the first entry of a heap that is not stale
+   * Returns the first due task that the worker may take.
+   *
+   * @param top Returns a heap's first entry that isn't stale.
    */
   first(
     { worker, doubted, rules }: Asker,

@@ -1,4 +1,4 @@
-/** The order of waiting tasks by the rules of version 1: strictly by priority. */
+/** The queue order in state machine version 1, which sorts strictly by priority. */
 import type { TaskRecord } from "../records.ts";
 
 type Ranked = Pick<TaskRecord, "priority" | "sequence">;

@@ -1,4 +1,4 @@
-/** Counts by name. A name whose count is 0 is not kept. */
+/** A set of named counters. A counter is removed when it reaches zero. */
 export class Tally {
   readonly #counts = new Map<string, number>();
 

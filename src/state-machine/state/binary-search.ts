@@ -1,4 +1,7 @@
-/** The first position from `from` and below `to` that `matches`, or `to` if none does. All later positions must match too. */
+/**
+ * Finds the first position in [from, to) that `matches` by binary search, or returns `to` if none does. All
+ * positions after the first match must also match.
+ */
 export function firstMatch(from: number, to: number, matches: (position: number) => boolean): number {
   let [low, high] = [from, to];
   while (low < high) {

@@ -1,4 +1,6 @@
-/** A queue in records of 64 entries. Removing an entry does not write its record again. */
+/**
+ * A persistent FIFO queue, stored in buckets of 64 entries. Dequeuing an entry doesn't rewrite its bucket.
+ */
 import type { BucketRecord, Instant, RingPosition } from "../records.ts";
 import { firstMatch } from "./binary-search.ts";
 import { BUCKET_ENTRIES, type BucketStore } from "./ring-log.ts";
@@ -8,7 +10,7 @@ export class BucketQueue<Entry> {
   /** `#oldest` and `#next` are positions of entries, not of buckets. */
   #oldest: number;
   #next: number;
-  /** The bucket with the first entry. It is cached, because the leader reads the first entry at every event. */
+  /** The cached head bucket. The leader reads the first entry on every event. */
   #first_bucket: BucketRecord<Entry> | undefined;
 
   constructor(store: BucketStore<Entry>, position: RingPosition) {
@@ -21,7 +23,7 @@ export class BucketQueue<Entry> {
     return { oldest: this.#oldest, next: this.#next };
   }
 
-  /** @param time stored with the bucket, for information only */
+  /** Appends an entry. `time` is stored with the bucket, but is purely informational. */
   append(entry: Entry, time: Instant): void {
     const key = bucketOf(this.#next);
     const entries = this.#store.get(key)?.entries ?? [];
@@ -51,7 +53,7 @@ export class BucketQueue<Entry> {
     }
   }
 
-  /** The entries from the first one that `matches`, read lazily. All later entries must match too. */
+  /** Lazily yields entries, starting at the first one that `matches`. All later entries must also match. */
   *from(matches: (entry: Entry) => boolean): Iterable<Entry> {
     const first = firstMatch(this.#oldest, this.#next, (at) => matches(this.#entry(this.#bucket(at), at)));
     let bucket: BucketRecord<Entry> | undefined;

@@ -1,11 +1,14 @@
-/** Records which keys have changed, for the next checkpoint, and informs open snapshots before a change. */
+/**
+ * Tracks which records have changed since the last checkpoint, and notifies open snapshots before each
+ * change.
+ */
 import type { RecordKey, Records, RecordTypes, Table } from "../record-store.ts";
 import { ReadSnapshot } from "./read-snapshot.ts";
 
 export class ChangedRecords {
   readonly #records: Records;
   readonly #changed = new Map<Table, Set<string>>();
-  /** Open snapshots. They are informed before every change. */
+  /** The open snapshots, which are notified before every change. */
   readonly #snapshots = new Set<ReadSnapshot>();
 
   constructor(records: Records) {
@@ -34,7 +37,7 @@ export class ChangedRecords {
     this.#note(table, key);
   }
 
-  /** The records of these tables as they are now, until {@link release}. */
+  /** Opens a point-in-time view of these tables, which is valid until {@link release} is called. */
   snapshot(tables: readonly Table[]): ReadSnapshot {
     const snapshot = new ReadSnapshot(this.#records, tables);
     this.#snapshots.add(snapshot);
@@ -57,7 +60,7 @@ export class ChangedRecords {
     return count;
   }
 
-  /** Every record changed since the last call, each once. */
+  /** Returns the unique keys of all records changed since the last call. */
   take(): readonly RecordKey[] {
     const changed: RecordKey[] = [];
     for (const [table, keys] of this.#changed) for (const key of keys) changed.push({ table, key });

@@ -1,6 +1,7 @@
 /**
- * Circuits that operators have registered. A name keeps its meaning forever, so tasks, caches and replays of the log need no
- * version of a circuit. Its index entry is in memory; the definition, with its key, is only in its table.
+ * The registry of operator-registered circuits. A name always refers to the same circuit, so tasks, caches
+ * and log replays don't need to track circuit versions. Each circuit's index entry is in memory, while its
+ * definition and key stay in their table.
  */
 
 import type { RecordTypes, Table } from "../record-store.ts";
@@ -22,7 +23,7 @@ interface CircuitRecords {
 export class CircuitRegister {
   readonly #records: CircuitRecords;
   readonly #live: () => Iterable<readonly [key: string, record: CircuitRecord]>;
-  /** Changes of the list since this replica started. */
+  /** How many times the list of circuits has changed since this replica started. */
   changes = 0;
 
   constructor(records: CircuitRecords, live: () => Iterable<readonly [key: string, record: CircuitRecord]>) {
@@ -34,7 +35,7 @@ export class CircuitRegister {
     return this.#records.get("circuits", name);
   }
 
-  /** Returns all circuits in order of their names, including retired ones. */
+  /** Returns all circuits, including retired ones, sorted by name. */
   all(): readonly CircuitRecord[] {
     return Array.from(this.#live(), ([, circuit]) => circuit).sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -47,7 +48,10 @@ export class CircuitRegister {
     return this.#records.get("circuit_definitions", name)?.inputs;
   }
 
-  /** Without a new input list, the circuit keeps the one that it has, because its files can't have changed. */
+  /**
+   * Stores a circuit. If no input list is given, the existing one is preserved, because the circuit's files
+   * can't have changed.
+   */
   put(circuit: CircuitRecord, definition: CircuitDefinition | undefined, list?: InputList): void {
     this.changes++;
     this.#records.put("circuits", circuit.name, circuit);
@@ -56,7 +60,10 @@ export class CircuitRegister {
     this.#records.put("circuit_definitions", circuit.name, { v: 1, definition, ...(inputs && { inputs }) });
   }
 
-  /** The circuit is listed until its last open task has ended. Its definition stays, because proofs are useless without their key. */
+  /**
+   * Marks a circuit as retired. It remains listed until its last open task finishes. Its definition is
+   * retained even then, because its proofs can't be verified without the key.
+   */
   retire(circuit: CircuitRecord, open_tasks: number): void {
     const { v, name, vk_hash } = circuit;
     if (!circuit.retired || open_tasks === 0) this.changes++;
@@ -70,7 +77,10 @@ export class CircuitRegister {
     if (this.#records.rules < RULE.keepsRetiredKeys) this.#records.delete("circuit_definitions", name);
   }
 
-  /** A proof from this calculator's witness was accepted. Only leases show calculators, so the list of circuits has not changed. */
+  /**
+   * Records that a witness calculator has produced an accepted proof. This doesn't increment `changes`,
+   * because calculators appear only in leases, not in the list of circuits.
+   */
   addCalculator(name: string, calculator: string): void {
     const circuit = this.get(name);
     if (this.#records.rules < RULE.listsCalculators || circuit?.digest === undefined) return;
@@ -80,7 +90,7 @@ export class CircuitRegister {
     this.#records.put("circuits", name, { ...circuit, calculators });
   }
 
-  /** An open task of this circuit has ended. */
+  /** Updates a retired circuit's count of open tasks when one of them finishes. */
   taskEnded(name: string): void {
     const circuit = this.get(name);
     if (circuit?.open_tasks !== undefined) this.retire(circuit, circuit.open_tasks - 1);

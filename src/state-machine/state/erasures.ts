@@ -1,14 +1,18 @@
 /**
- * An input that has left the records still has copies: in the log, and in outdated rows. The state remembers when that happened.
- * Some minutes later the leader proposes `purge-copies`, and each replica that applies it removes its own copies. So one alarm
- * serves an idle group, and a replica that was away purges when it catches up.
+ * Tracks when inputs were erased, because copies of them remain in the log and in outdated rows. A few
+ * minutes later, the leader proposes `purge-copies`, and each replica removes its own copies when it applies
+ * that command. This way, an idle cluster needs only one alarm, and a replica that was offline purges as it
+ * catches up.
  */
 
 import type { ErasurePeriod, Instant, MetaRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import type { Moment } from "./task-lifecycle.ts";
 
-/** Later erasures wait for the next purge, so that a purge spares the newest entries, which a slow follower still needs. */
+/**
+ * Erasures are grouped into periods of this length. Later ones wait for the next purge, so that it doesn't
+ * delete recent log entries that a slow follower still needs.
+ */
 const PERIOD_MS = 180_000;
 const PERIODS_MAX = 32;
 
@@ -30,7 +34,7 @@ export class Erasures {
     };
   }
 
-  /** Time of the first erasure that was not purged. */
+  /** The time of the oldest erasure that hasn't been purged. */
   get since(): Instant | undefined {
     return this.#periods[0]?.since;
   }
@@ -48,7 +52,7 @@ export class Erasures {
     this.#periods.push({ since: lasts ? last.since : now, index });
   }
 
-  /** Ends the periods that began up to this instant. */
+  /** Marks the periods that began at or before `erased_by` as purged. */
   purge(erased_by: Instant): void {
     for (
       let [first] = this.#periods;

@@ -1,6 +1,6 @@
 /**
- * The records of files, their two indexes, and the one rule of their life: a file that has neither a hold nor a reference at the end
- * of a log entry is deleted. None of the records is kept in memory.
+ * Manages file records and their indexes by content and due time. A file is deleted if it has no holds or
+ * references at the end of a log entry. None of these records is kept in memory.
  */
 
 import {
@@ -15,10 +15,13 @@ import type { Instant, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { usageAfter } from "./file-usage.ts";
 
-/** These two referrers stand for circuits and for tasks without an owner. No token can have such a name. */
+/** Reserved referrer names for circuits and for ownerless tasks. Neither is a valid token name. */
 export const CIRCUITS = "(circuits)";
 const NOBODY = "";
-/** Memory of a changed record with its entries in the indexes. The limit on all files bounds the tags of their parts. */
+/**
+ * The estimated memory of a changed record and its index entries. Part tags aren't counted, because the
+ * overall file limit bounds them.
+ */
 const CHANGE_BYTES = 1_000;
 const NAMED_TASK_BYTES = 200;
 
@@ -46,7 +49,10 @@ function counted(before: Counts, name: string, more: number): Counts {
   return [...counts].filter(([, count]) => count > 0);
 }
 
-/** The keys sort by time. A file with references has none, because nothing falls due for it. */
+/**
+ * Returns the file's key in the due-time index, padded to sort chronologically. A referenced file has no key,
+ * because it never expires.
+ */
 function dueKey(file: FileRecord | undefined): string | undefined {
   if (file === undefined || file.references.length > 0) return undefined;
   return `${String(file.due).padStart(16, "0")} ${file.file_id}`;
@@ -82,12 +88,12 @@ export class FileRegister {
     this.#usage = usage;
   }
 
-  /** What the files that are not deleted take together; undefined if there never was a file. */
+  /** The total usage of all files that haven't been deleted, or undefined if no file has ever been stored. */
   get usage(): FileUsage | undefined {
     return this.#usage;
   }
 
-  /** Returns undefined for a deleted file too. */
+  /** Returns a file's record, or undefined if it doesn't exist or is marked as deleted. */
   get(file_id: string): FileRecord | undefined {
     const file = this.#tables.get("files", file_id);
     return file?.state === "deleted" ? undefined : file;
@@ -137,7 +143,7 @@ export class FileRegister {
     if (to !== undefined) this.#tables.put("file_dues", to, { v: 1, file_id });
   }
 
-  /** Ends one hold of each file. */
+  /** Releases one hold on each file. */
   endHold(file_ids: readonly string[]): void {
     for (const file of file_ids.flatMap((file_id) => this.get(file_id) ?? [])) {
       if (file.holds > 0) this.put({ ...file, holds: Math.max(this.holds(file) - 1, 0) });
@@ -145,7 +151,7 @@ export class FileRegister {
     }
   }
 
-  /** Must be called for every change of a task, also when it is deleted. */
+  /** Updates a task's file references. Must be called whenever a task is changed or deleted. */
   taskChanged(before: TaskRecord | undefined, task: TaskRecord | undefined): void {
     if (this.#usage === undefined) return;
     const user = task ?? before;
@@ -178,7 +184,10 @@ export class FileRegister {
     }
   }
 
-  /** The deletion of a task that was never counted must not take away the count of a later one. */
+  /**
+   * Returns the file's per-circuit counts after adding or removing a task. Removing an old task that was
+   * never counted must not decrement the count for a newer one.
+   */
   #countedWith(file: FileRecord, { circuit, sequence }: TaskRecord, more: number): CircuitCounts {
     const { task_circuits = [], counted_from } = this.#circuitCounts(file);
     const is_counted = more > 0 || sequence >= (counted_from ?? 0);
@@ -190,7 +199,10 @@ export class FileRegister {
     };
   }
 
-  /** A file from before rules 11 begins with the tasks that it names. */
+  /**
+   * Returns the file's per-circuit counts. For a file from before version 11, initializes them from the tasks
+   * that it lists.
+   */
   #circuitCounts(file: FileRecord): CircuitCounts {
     if (file.task_circuits !== undefined) return file;
     const named = (file.tasks ?? []).flatMap(([task_id]) => this.#tables.get("tasks", task_id) ?? []);
@@ -206,8 +218,8 @@ export class FileRegister {
   }
 
   /**
-   * Deletes the files without holds and references. It runs at the end of each entry, so that one item of a batch cannot
-   * delete a file that the next one names.
+   * Deletes files that have no holds or references. This runs at the end of each log entry, so that one item
+   * of a batch can't delete a file that the next one uses.
    */
   deleteUnused(): void {
     if (this.#released.size === 0) return;
@@ -227,7 +239,7 @@ export class FileRegister {
     return this.#first.due;
   }
 
-  /** The first files whose time has come at `now`. */
+  /** Returns up to `limit` files that are due at `now`, earliest first. */
   due(now: Instant, limit: number): readonly FileRecord[] {
     return this.#tables.keys("file_dues", "", limit).flatMap((key) => {
       const [due, file_id = ""] = key.split(" ");

@@ -1,11 +1,12 @@
-/** What all files take together, and the limits on it. */
+/** Tracks total file usage and enforces its limits. */
 
 import type { FileAmount, FileRecord, FileUsage } from "../file-records.ts";
 import { type Refused, refused } from "../outcomes.ts";
 
 /**
- * Unfinished uploads of other tokens do not count against a token's room, up to this multiple of the limit, which is the most
- * that one token can announce. The excess counts, so that many tokens cannot fill the replicas with records.
+ * Other tokens' unfinished uploads don't count against a token's quota, up to this multiple of the limit,
+ * which covers everything that a single token can reserve. Any excess does count, so that many tokens
+ * together can't fill the replicas with records.
  */
 const DISREGARDED_MAX = 1.25;
 
@@ -14,7 +15,10 @@ const isLive = (file: FileRecord | undefined): number =>
 const isUnfinished = (file: FileRecord | undefined): number => Number(file?.unfinished === true);
 const isUndeleted = (file: FileRecord | undefined): number => Number(file?.undeleted === true);
 
-/** Returns the usage after the record `before` has become `after`. Either is undefined if there is no such record. */
+/**
+ * Returns the usage after a file's record changes from `before` to `after`. Pass undefined for a record that
+ * doesn't exist.
+ */
 export function usageAfter(
   usage: FileUsage | undefined,
   before: FileRecord | undefined,
@@ -48,7 +52,7 @@ export function unfinishedOf(usage: FileUsage | undefined, owner?: string): File
   return { files: sum("files"), bytes: sum("bytes") };
 }
 
-/** Why `owner` cannot announce another file of this size; undefined if it can. */
+/** Returns an error if another upload of this size by `owner` would exceed the file limits. */
 export function limitRefusal(
   usage: FileUsage | undefined,
   { owner = "", bytes }: Pick<FileRecord, "owner" | "bytes">,

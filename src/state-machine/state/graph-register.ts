@@ -1,6 +1,6 @@
 /**
- * The children of each parent, and the queue of steps that are still to be done. The end of a task only adds a step, so it takes the
- * same time with any number of children. None of the records is kept in memory.
+ * Stores each parent's children, and the queue of pending propagation steps. Finishing a task only enqueues a
+ * step, so its cost doesn't depend on the number of children. None of these records is kept in memory.
  */
 
 import { type ChildrenRecord, type GraphProgress, type GraphStep, parentIds } from "../graph-records.ts";
@@ -12,7 +12,10 @@ import { BucketQueue } from "./bucket-queue.ts";
 import { bucketsOf } from "./ring-log.ts";
 
 const PAGE_IDS = 64;
-/** Memory of a changed record of children. It also stands for the time that reading a relative takes. */
+/**
+ * The estimated memory of a changed page of children. We also charge this much for the time it takes to read
+ * a parent or child.
+ */
 export const RELATIVE_BYTES = 2_000;
 
 interface GraphTables extends Pick<Records, "get" | "put" | "delete"> {
@@ -28,11 +31,14 @@ function pageKey(parent_id: string, position: number): string {
 }
 
 export class GraphRegister {
-  /** The number of relatives that the first step has already updated. */
+  /** How many parents or children the step at the head of the queue has already processed. */
   reached: number;
   readonly #tables: GraphTables;
   readonly #steps: BucketQueue<GraphStep>;
-  /** Until a task has had parents, the end of a task needs no query. */
+  /**
+   * Whether any task has ever had parents. Until one has, finishing a task doesn't need to look up its
+   * children.
+   */
   #used: boolean;
 
   constructor(tables: GraphTables, stored: GraphProgress | undefined) {
@@ -50,7 +56,10 @@ export class GraphRegister {
     return this.#steps.first;
   }
 
-  /** The tasks whose failed children are still to be reopened. Unlike other steps, these cannot be derived from the tasks. */
+  /**
+   * Returns the tasks whose failed children still need to be reopened. Unlike other steps, these can't be
+   * derived from the task records.
+   */
   reopening(): readonly string[] {
     const ids = new Set<string>();
     for (const { type, task_id } of this.#steps.from(() => true)) if (type === "reopened") ids.add(task_id);
@@ -67,13 +76,13 @@ export class GraphRegister {
     this.reached = 0;
   }
 
-  /** Counts all children that the task has had, and those that have not ended. */
+  /** Returns how many children the task has ever had, and how many are still open. */
   childCounts(task_id: string): { readonly total: number; readonly open: number } {
     const { total = 0, open = 0 } = this.#head(task_id) ?? {};
     return { total, open };
   }
 
-  /** Up to `limit` ids from the position `from` on, in order of arrival. */
+  /** Returns up to `limit` child IDs in arrival order, starting at position `from`. */
   children(parent_id: string, from: number, limit: number): readonly string[] {
     const ids: string[] = [];
     while (ids.length < limit) {
@@ -98,7 +107,7 @@ export class GraphRegister {
     }
   }
 
-  /** Must be called for every change of a task that exists. */
+  /** Updates child counts and queues propagation steps. Must be called whenever an existing task changes. */
   taskChanged(before: TaskRecord, task: TaskRecord): void {
     if (!this.#used || before.status === task.status) return;
     if (hasEnded(task.status) && this.childCounts(task.task_id).open > 0) this.addStep("ended", task.task_id);
@@ -108,7 +117,10 @@ export class GraphRegister {
     if (more !== 0) for (const parent_id of parentIds(task)) this.#countOpen(parent_id, more);
   }
 
-  /** Whether an open child keeps a task whose retention is over. If so, the task is queued again when the last child ends. */
+  /**
+   * Whether an open child prevents deleting a task that is past its retention period. If so, marks the task
+   * to be queued for deletion again when its last child finishes.
+   */
   keepsOverdue(task_id: string): boolean {
     const head = this.#head(task_id);
     if (!head?.open) return false;
@@ -132,7 +144,7 @@ export class GraphRegister {
     this.#put(parent_id, { ...(open === 0 ? rest : head), open });
     const parent = open === 0 && overdue ? this.#tables.get("tasks", parent_id) : undefined;
     if (parent?.completed_at === undefined || !hasEnded(parent.status)) return;
-    // The parent is deleted together with its last child, so that a retry of the child still finds it.
+    // Retain the parent as long as its last child, so that a retry of the child can still find it.
     const { now, ended } = this.#tables;
     ended.append({ task_id: parent_id, at: now, status: parent.status, ended_at: parent.completed_at }, now);
   }

@@ -1,4 +1,4 @@
-/** The record of counters: its initial value and a comparison. */
+/** Helpers for the `meta` record, which holds the state machine's counters and queue positions. */
 
 import type { MetaRecord } from "../records.ts";
 import { RULES_VERSION } from "../rules.ts";
@@ -29,7 +29,7 @@ export function isSame(one: MetaRecord, other: MetaRecord): boolean {
   return [...names].every((name) => JSON.stringify(one[name]) === JSON.stringify(other[name]));
 }
 
-/** Why this code cannot go on from a state; undefined if it can. */
+/** Returns an error message if the stored state uses a newer version than this release supports. */
 export function unknownRules({ rules = 1 }: Pick<MetaRecord, "rules">): string | undefined {
   if (rules <= RULES_VERSION) return undefined;
   return `the data uses state machine version ${rules}, but this release supports only up to ${RULES_VERSION}: upgrade this replica, which runs an older release; nothing was changed`;

@@ -1,6 +1,7 @@
 /**
- * Finds the open task with a given content. Kept in memory only, to save a row for each task. After an import, several tasks can
- * have the same content; the one with the lowest id counts.
+ * Finds open tasks by content hash, to detect duplicate submissions. The index is kept only in memory, which
+ * saves a row per task. After an import, several tasks can have the same content, in which case the lowest ID
+ * wins.
  */
 export class OpenContents {
   readonly #holders = new Map<string, string | readonly string[]>();

@@ -1,10 +1,10 @@
 /**
- * The order of operations in the log, for listing them and for deleting expired ones.
+ * Indexes operations in log order, for listing them and deleting expired ones.
  *
- * Since version 4 of the rules there is one queue for each doubling of the lifetime, so that an operation with a lifetime of
- * years does not delay the deletion of later ones. Within a queue, lifetimes differ by less than a factor of two, so each
- * operation is deleted before twice its lifetime has passed. Earlier rules used one ring log for all operations. Its entries are
- * moved into the queues in small steps, by the commands that follow.
+ * Since state machine version 4, operations are split into queues by TTL, one per power of two, so that an
+ * operation that lives for years doesn't block the deletion of later ones. TTLs within a queue differ by less
+ * than a factor of two, so each operation is deleted within twice its TTL. Earlier versions used a single
+ * ring buffer, whose entries are migrated incrementally as later commands are applied.
  */
 import type { Instant, MetaRecord, OperationEntry, OperationRecord, RingPosition } from "../records.ts";
 import { BucketQueue } from "./bucket-queue.ts";
@@ -21,11 +21,11 @@ export interface OperationOrder {
   append(entry: OperationEntry, expires_at: Instant): void;
   /** The entries after a log index, in log order, read lazily. */
   after(log_index: number): Iterable<OperationEntry>;
-  /** Removes expired entries. @param forget called with the operation of each entry that is not stale */
+  /** Removes expired entries, and calls `forget` with the operation of each one that isn't stale. */
   expire(forget: (record: OperationRecord) => void): void;
 }
 
-/** The operation of an entry; undefined if it was deleted or its id was used again. */
+/** Returns an entry's operation, or undefined if it was deleted or its ID was reused. */
 export function operationOf(
   state: State,
   { operation_id, log_index }: OperationEntry,
@@ -34,17 +34,19 @@ export function operationOf(
   return record?.log_index === log_index ? record : undefined;
 }
 
-/** Limits for the entries that one command moves or deletes. After a long pause, many can be due. */
+/**
+ * Limits how much one command migrates or deletes, because many entries can be due after a long idle period.
+ */
 const ENTRIES_AT_ONCE = 500;
 const BYTES_AT_ONCE = 4 * 1024 * 1024;
-/** The queue with the entries of the earlier rules. */
+/** The queue of entries that haven't been migrated from the old ring buffer yet. */
 const UNSORTED = 0;
-/** Size of the range of bucket numbers that each queue has. */
+/** How many bucket numbers are reserved for each queue. */
 const QUEUE_BUCKETS = 2 ** 40;
 
 export class QueueOrder implements OperationOrder {
   readonly #state: State;
-  /** Queue 0 has the entries of the earlier rules; queue `n` has lifetimes from 2^(n-2) to 2^(n-1) seconds. */
+  /** Queue 0 holds unmigrated entries. Queue `n` holds TTLs from 2^(n-2) to 2^(n-1) seconds. */
   readonly #queues: (BucketQueue<OperationEntry> | undefined)[] = [];
 
   constructor(state: State, positions: Readonly<Record<string, RingPosition>>) {
@@ -52,7 +54,7 @@ export class QueueOrder implements OperationOrder {
     for (const [name, position] of Object.entries(positions)) this.#open(Number(name), position);
   }
 
-  /** Takes over the entries of the ring log that earlier rules wrote. */
+  /** Creates the queues from the ring buffer that an earlier version wrote. */
   static after(state: State, { oldest, next }: RingPosition): QueueOrder {
     const first = Math.min(oldest * BUCKET_ENTRIES, next);
     return new QueueOrder(state, first === next ? {} : { [UNSORTED]: { oldest: first, next } });
@@ -72,7 +74,7 @@ export class QueueOrder implements OperationOrder {
   }
 
   append(entry: OperationEntry, expires_at: Instant): void {
-    // Every queue must be in log order, so new entries wait until all old ones were moved.
+    // Every queue must stay in log order, so new entries go behind the old ones until the migration is done.
     const n = this.#queues[UNSORTED] === undefined ? queueFor(expires_at - this.#state.now) : UNSORTED;
     this.#append(n, { ...entry, expires_at });
   }
@@ -144,7 +146,10 @@ export class QueueOrder implements OperationOrder {
   }
 }
 
-/** Counts bits, because `Math.log2` may give different results on different platforms. */
+/**
+ * Returns the queue number for a TTL. We count bits because `Math.log2` can give different results on
+ * different platforms.
+ */
 function queueFor(lifetime_ms: number): number {
   const seconds = Math.min(Math.max(0, Math.floor(lifetime_ms / 1_000)), 2 ** 32 - 1);
   return 33 - Math.clz32(seconds);

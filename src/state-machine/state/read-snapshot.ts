@@ -1,29 +1,30 @@
 /**
- * A snapshot of records for reading while the state machine continues. It keeps the old value of every record that changes before it
- * is read: in memory at first, and then in storage that the host provides. Their number is limited, so a reader that is too slow
- * must start again.
+ * A copy-on-write snapshot, for reading records while the state machine keeps running. When a record changes
+ * before it has been read, the snapshot saves its old value, first in memory and then in overflow storage
+ * that the replica provides. The number of saved values is limited, so a reader that is too slow must start
+ * over.
  */
 import type { Records, RecordTypes, Table } from "../record-store.ts";
 
 export const SNAPSHOT_CHANGES_MAX = 50_000;
-/** The limit for the old values that a snapshot keeps in memory. */
+/** The maximum total size of the old values that a snapshot keeps in memory. */
 const MEMORY_CHARACTERS_MAX = 4_000_000;
 
-/** Storage for old values that do not fit into memory. It is no part of the state. */
+/** Storage for old values that don't fit in memory. It isn't part of the replicated state. */
 export interface Overflow {
-  /** The number under which the text is kept; undefined if there is no room. Never throws. */
+  /** Stores the text and returns a handle for `read`, or undefined if there is no space. Never throws. */
   keep(text: string): number | undefined;
   read(number: number): string;
 }
 
 interface OldValue {
-  /** The place of the record in the order of its table, if the table has an order. */
+  /** The record's position in its table, if the table is ordered. */
   readonly position: number;
-  /** The old record as JSON, or its number in the overflow; undefined if there was no record. */
+  /** The old record as JSON, or its handle in the overflow storage. Undefined if the record didn't exist. */
   readonly value: string | number | undefined;
 }
 
-/** A record that is created in these tables comes after all that the reader wants. */
+/** In these tables, new records always sort after the snapshot's range, so we don't need to track them. */
 const APPENDED: ReadonlySet<Table> = new Set(["tasks", "events", "operations"]);
 
 export function positionOf(table: Table, record: RecordTypes[Table] | undefined): number {
@@ -34,23 +35,29 @@ export function positionOf(table: Table, record: RecordTypes[Table] | undefined)
 }
 
 export class ReadSnapshot {
-  /** The reader still needs the tasks with a `sequence` after the first number, up to the second. */
+  /**
+   * The range of task sequence numbers that the reader still needs, from `after` (exclusive) to `last`
+   * (inclusive).
+   */
   readonly tasks = { after: 0, last: Number.POSITIVE_INFINITY };
   overflow: Overflow | undefined;
-  /** Too much has changed, and the snapshot can no longer be read. */
+  /** Set once so many records have changed that the snapshot can no longer be read. */
   lost = false;
   readonly #records: Records;
   readonly #before = new Map<Table, Map<string, OldValue>>();
   #kept = 0;
   #characters = 0;
 
-  /** @param tables the tables that can be read */
+  /** Creates a snapshot that covers only the given tables. */
   constructor(records: Records, tables: readonly Table[]) {
     this.#records = records;
     for (const table of tables) this.#before.set(table, new Map());
   }
 
-  /** Must be called before a record is created, replaced or deleted. */
+  /**
+   * Saves a record's old value if the reader needs it. Must be called before the record is created, replaced
+   * or deleted.
+   */
   changing(table: Table, key: string): void {
     const before = this.#before.get(table);
     if (before === undefined || before.has(key) || this.lost) return;
@@ -81,7 +88,7 @@ export class ReadSnapshot {
     return text === undefined ? undefined : (JSON.parse(text) as RecordTypes[T]);
   }
 
-  /** The records that existed and have changed since. */
+  /** Yields the records that existed when the snapshot was taken and have changed since. */
   *changed(table: Table): Iterable<readonly [key: string, position: number]> {
     for (const [key, { position, value }] of this.#before.get(table) ?? [])
       if (value !== undefined) yield [key, position];

@@ -1,6 +1,7 @@
 /**
- * A log in records (buckets) of 64 entries, to save rows. Its age and number of entries are limited, and the oldest buckets are
- * deleted whole. A large entry can have a bucket of its own, because a bucket is written again for every entry that is added.
+ * A ring buffer that packs 64 entries into each record (a "bucket") to save rows. It is limited by age and
+ * entry count, and drops the oldest entries a bucket at a time. A large entry can be given its own bucket,
+ * because every append rewrites the entire bucket.
  */
 
 import type { Records, RecordTypes } from "../record-store.ts";
@@ -20,7 +21,7 @@ export class Ring<Entry> {
   readonly #entries_max: number;
   #oldest: number;
   #next: number;
-  /** Ordinals in this range that have no entry. */
+  /** How many ordinals in the retained range have no entry. */
   #unused: number;
   /** Cache of the oldest bucket and of the one that was read last. */
   readonly #read = new Map<
@@ -42,9 +43,10 @@ export class Ring<Entry> {
   }
 
   /**
-   * @param time of the entry, or its expiry; a bucket has the latest time of its entries
-   * @param alone whether the entry gets a bucket of its own
-   * @returns the ordinal of the entry
+   * Appends an entry and returns its ordinal.
+   *
+   * @param time The entry's timestamp or expiry. A bucket uses the latest time among its entries.
+   * @param alone Whether to give the entry its own bucket.
    */
   append(entry: Entry, time: Instant, alone = false): number {
     if (alone) this.#closeBucket();
@@ -75,12 +77,15 @@ export class Ring<Entry> {
     return Number(bucket) * BUCKET_ENTRIES + nth;
   }
 
-  /** Range of the stored ordinals, without `to`. If entries have buckets of their own, not every ordinal has an entry. */
+  /**
+   * The range of retained ordinals, with `to` exclusive. It can contain gaps if entries were given their own
+   * buckets.
+   */
   get kept(): readonly [from: number, to: number] {
     return [Math.min(this.#oldest * BUCKET_ENTRIES, this.#next), this.#next];
   }
 
-  /** Time of the oldest entries if the limit for their number has been reached; otherwise undefined. */
+  /** The time of the oldest bucket if the ring is at its entry limit, or undefined otherwise. */
   get oldestTimeIfFull(): Instant | undefined {
     const kept = this.#next - this.#oldest * BUCKET_ENTRIES - this.#unused;
     if (kept + BUCKET_ENTRIES <= this.#entries_max) return undefined;
@@ -100,8 +105,8 @@ export class Ring<Entry> {
   }
 
   /**
-   * Deletes the buckets whose newest entry is older than `horizon`, and the oldest ones above the limit for entries. Deletes at
-   * most `buckets_max` buckets.
+   * Deletes up to `buckets_max` buckets, oldest first, while they are older than `horizon` or the ring
+   * exceeds its entry limit.
    */
   expire(horizon: Instant, dropped: (entry: Entry) => void, buckets_max = Number.POSITIVE_INFINITY): void {
     for (let buckets = 0; buckets < buckets_max && this.#oldest * BUCKET_ENTRIES < this.#next; buckets++) {

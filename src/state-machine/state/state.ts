@@ -1,6 +1,7 @@
 /**
- * The records and the indexes that are derived from them. All changes of records go through this class, so that the indexes and
- * the list of changed records stay complete. A state that is rebuilt from the same records behaves in the same way.
+ * The state machine's records, and the indexes derived from them. Every write goes through this class, which
+ * keeps the indexes and change tracking up to date. A state rebuilt from the same records behaves
+ * identically.
  */
 
 import type { ChangeCosts, EntryPlace } from "../commands.ts";
@@ -66,30 +67,36 @@ export class State {
   readonly tokens: TokenRegister;
   readonly history: WorkHistory;
   readonly erasures: Erasures;
-  /** The memory of the tasks changed since the last checkpoint. Only its growth during a command is the same on all replicas. */
+  /**
+   * The estimated memory of the tasks changed since the last checkpoint. Its value differs between replicas;
+   * only its increase during a command is deterministic.
+   */
   changed_statement_bytes = 0;
   /**
-   * The part of `changed_statement_bytes` that counts a task's attempts a second time since the last checkpoint, and so takes no
-   * memory. It differs between replicas, so no rule may read it.
+   * The part of `changed_statement_bytes` that double-counts a task's attempts since the last checkpoint, and
+   * so uses no extra memory. It differs between replicas, so commands must not depend on it.
    */
   recounted_bytes = 0;
-  /** The counters as read at start. The current values are in the other fields; `takeChanges` stores them. */
+  /**
+   * The `meta` record as loaded at startup. The current values are in the other fields, and `takeChanges`
+   * persists them.
+   */
   readonly stored: MetaRecord;
-  /** Critical events so far: the `seq` of the last one. */
+  /** The total number of Critical events, which is also the latest `seq`. */
   event_count: number;
   events_forgotten: MetaRecord["events_forgotten"];
   assignments_failed: number;
   commands_refused: number;
   entries_failed: number;
   outcome_digest: number | undefined;
-  /** The replica that was elected last. */
+  /** The most recently elected leader. */
   leader: string | undefined;
   imported: ImportRecord | undefined;
   backups: readonly BackupReport[];
-  /** The tasks that have failed in a row on any worker. */
+  /** For each circuit, the latest tasks that have failed on any worker since its last accepted proof. */
   streaks: Streaks;
   recoveries: Recoveries;
-  /** Ended tasks in the order in which they ended, so that the oldest can be deleted first. */
+  /** Finished tasks in the order in which they finished, so that the oldest can be deleted first. */
   readonly ended: BucketQueue<EndedEntry>;
   onTaskEnded: ((task_id: string) => void) | undefined;
   readonly #shares: FairShare;
@@ -160,7 +167,7 @@ export class State {
     return this.#index;
   }
 
-  /** Called for every entry, before it is applied. */
+  /** Advances the log index and time. Called before each entry is applied. */
   advance({ index, time }: Pick<EntryPlace, "index" | "time">): void {
     this.#index = index;
     if (time <= this.#now) return;
@@ -168,12 +175,12 @@ export class State {
     this.history.advance(time);
   }
 
-  /** The version of the rules in force: see `rules.ts`. */
+  /** The current state machine version. See `rules.ts`. */
   get rules(): number {
     return this.#rules;
   }
 
-  /** Called with the version of every command. A higher version changes the rules from then on. */
+  /** Switches to this version if it is higher than the current one. Called for every command. */
   adoptRules(version: number): void {
     if (version <= this.#rules) return;
     this.#rules = version;
@@ -210,21 +217,27 @@ export class State {
     return this.#records.get("tasks", task_id);
   }
 
-  /** Returns a task that an index or another record names, and that therefore must exist. */
+  /**
+   * Returns a task that must exist because an index or another record refers to it. Throws if it is missing.
+   */
   requireTask(task_id: string): TaskRecord {
     const task = this.task(task_id);
     if (task === undefined) throw new Error(`task ${task_id} is referred to, but has no record`);
     return task;
   }
 
-  /** The time limit of one attempt. */
+  /** Returns the time limit for one attempt: the task's own, or else its circuit's. */
   limitOf({ max_runtime_ms, registered, circuit }: TaskRecord): number | undefined {
     if (max_runtime_ms !== undefined || !registered || this.#rules < RULE.followsCircuitLimit)
       return max_runtime_ms;
     return this.circuits.get(circuit)?.max_runtime_ms;
   }
 
-  /** @param before the current record, if the caller already has it */
+  /**
+   * Writes a task and updates the indexes.
+   *
+   * @param before The current record, if the caller already has it.
+   */
   putTask(given: TaskRecord, before = this.task(given.task_id)): void {
     const attempt_bytes = attemptBytes(given, this.#rules);
     this.changed_statement_bytes += statementBytes(given) + attempt_bytes;
@@ -243,13 +256,13 @@ export class State {
     this.#taskChanged(undefined, task);
   }
 
-  /** Works like {@link putTask}, for a record with another `input`. */
+  /** Like {@link putTask}, but for a task whose `input` has changed. */
   replaceInput(task: TaskRecord, before: TaskRecord): void {
     if (before.input === undefined) this.delete("inputs", task.task_id);
     this.putTask(this.#withoutLargeInput(task), before);
   }
 
-  /** The input, from the task's record or from its own. */
+  /** Returns a task's input, whether it is stored inline or in a separate record. */
   inputOf({ task_id, input }: TaskRecord): unknown {
     if (input !== undefined) return input;
     const kept = this.get("inputs", task_id);
@@ -257,7 +270,7 @@ export class State {
     return kept.input;
   }
 
-  /** Removes an ended task. Its content can then be proved anew. */
+  /** Deletes a finished task. Resubmitting the same content then creates a new task. */
   deleteTask(task: TaskRecord): void {
     const { task_id, content_hash } = task;
     this.changed_statement_bytes += statementBytes(task) + attemptBytes(task, this.#rules);
@@ -268,7 +281,7 @@ export class State {
     this.delete("tasks", task_id);
   }
 
-  /** Erases the secrets of a task. It runs before every deletion, so the secrets may be erased already. */
+  /** Erases a task's private data. This runs before every deletion, so the data may already be gone. */
   #dropInputs(task: TaskRecord): TaskRecord {
     if (task.input === null) return task;
     if (task.input === undefined) this.delete("inputs", task.task_id);
@@ -297,23 +310,32 @@ export class State {
     if (event !== undefined) this.emit(event, task);
   }
 
-  /** New submissions with the same content get the proof of this task. For open tasks, `OpenContents` finds duplicates. */
+  /**
+   * Indexes a completed task by content, so that duplicate submissions reuse its proof. `OpenContents` does
+   * the same for open tasks.
+   */
   #keepContent({ content_hash, task_id }: TaskRecord): void {
     this.put("content", content_hash, { v: 1, task_id });
   }
 
-  /** Starts to select tasks for a grant; undefined before version 3 of the rules, which has no fair sharing. */
+  /**
+   * Starts a fair-share selection for one grant. Returns undefined before version 3, which introduced fair
+   * sharing.
+   */
   startRound(change_ms: ChangeCosts = {}): Round | undefined {
     if (!this.#sharesTime) return undefined;
     return this.#shares.startRound(this.#rules >= RULE.leasePhases ? change_ms : {});
   }
 
-  /** Average run time of a circuit's recent proofs, without loads and failures; undefined until there was one. */
+  /**
+   * Returns a circuit's average recent proving time, excluding key loads and failures, or undefined before
+   * its first proof.
+   */
   runMs(circuit: string): number | undefined {
     return this.#shares.usualMs(circuit);
   }
 
-  /** A circuit is not owed the time for which it was paused. */
+  /** Pauses or resumes a circuit. It earns no fair-share credit for the time that it was paused. */
   setPaused(circuit: string, paused: boolean): void {
     const { queue } = this.tasks;
     if (queue.paused.has(circuit) === paused) return;
@@ -340,18 +362,18 @@ export class State {
     const now = attempts.findLast(({ lease_id }) => lease_id === held.lease_id);
     if (now?.ended_at === undefined || !wasWork(now)) return;
     const held_ms = now.ended_at - (now.proving_at ?? now.granted_at);
-    // A worker that prefetches holds a lease for longer than it proves.
+    // Prefer the reported proving time, because a prefetching worker holds its lease for longer than that.
     const run_ms = Math.min(held_ms, (now.phase && now.proved_ms) ?? held_ms);
     const is_usual = now.outcome === "completed" && now.load_allowance_ms === undefined;
     if (this.#rules >= RULE.attemptMeasures) this.#shares.recordUsual(circuit, is_usual ? run_ms : undefined);
     this.#shares.recordRun(circuit, run_ms);
   }
 
-  /** Imports a task, without events. */
+  /** Imports a task without emitting events. */
   restoreTask(given: TaskRecord): void {
     const task = this.#withoutLargeInput(given);
     this.#last_sequence = Math.max(this.#last_sequence, task.sequence);
-    // Adds an ended task as an open one first, so that the indexes count its end.
+    // Add a finished task as open first, so that the indexes record the transition.
     const arrived: TaskRecord = hasEnded(task.status) ? { ...task, status: "pending" } : task;
     this.put("tasks", task.task_id, arrived);
     this.tasks.changed(undefined, arrived, this.#now);
@@ -360,7 +382,7 @@ export class State {
     this.tasks.changed(arrived, task, this.#now);
   }
 
-  /** The records of these tables as they are now, until {@link release}. */
+  /** Opens a point-in-time view of these tables, which is valid until {@link release} is called. */
   snapshot(tables: readonly Table[]): ReadSnapshot {
     return this.#changed.snapshot(tables);
   }
@@ -374,7 +396,7 @@ export class State {
     return this.#last_sequence;
   }
 
-  /** Returns the `sequence` for a task that the entry with this index submits. */
+  /** Allocates the sequence number for a task submitted at this log index. */
   nextSequence(index: number): number {
     this.#last_sequence = Math.max(index, this.#last_sequence + 1);
     return this.#last_sequence;
@@ -414,7 +436,9 @@ export class State {
     }
   }
 
-  /** Current leases of a worker, or these of them, in the order in which they were granted. */
+  /**
+   * Returns a worker's current leases, or just those in `lease_ids`, in the order in which they were granted.
+   */
   leasesOf(worker_id: string, lease_ids = this.capacity.leases(worker_id)): readonly LeaseView[] {
     const leases = Array.from(lease_ids, (lease_id) => {
       const lease = this.lease(lease_id);
@@ -492,7 +516,7 @@ export class State {
       ...(this.imported === undefined ? {} : { imported: this.imported }),
       ...(this.backups.length === 0 ? {} : { backups: this.backups }),
     };
-    // Some commands change only counters.
+    // Compare the `meta` record too, because some commands change only counters.
     if (this.#changed.count === 0 && isSame(meta, this.#records.get("meta", META) ?? FRESH)) return [];
     this.put("meta", META, meta);
     return this.#changed.take();

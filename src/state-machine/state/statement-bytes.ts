@@ -1,23 +1,32 @@
-/** A task with thousands of public signals has a record of up to 330 kB. Limits on the number of tasks do not bound these. */
+/**
+ * Estimates the memory used by large task records. A task with thousands of public signals can take up to 330
+ * kB, so limiting the number of tasks isn't enough.
+ */
 import type { TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 
-/** Only circuits of rules 8 and later have more signals, so older logs never meet the limits below. */
+/**
+ * Signals are counted only above this number. Larger circuits require version 8, so older logs never hit the
+ * limits below.
+ */
 const ORDINARY_SIGNALS_MAX = 256;
 const STRING_BYTES = 24;
-/** The memory of a file's name, id and hash. Tasks have files only since rules 8. */
+/** The estimated memory for a file's name, ID and hash. Tasks can have files only since version 8. */
 const FILE_BYTES = 250;
 const ATTEMPT_BYTES = 300;
 const FAILED_WORKER_BYTES = 100;
-/** The memory of a parent's name and id. */
+/** The estimated memory for a parent's name and ID. */
 export const PARENT_BYTES = 150;
 
-/** The limit for the tasks that one command changes. */
+/** The maximum total size of the tasks that one command changes. */
 export const CHANGED_STATEMENT_BYTES = 4_000_000;
-/** The limit for all leased tasks, whose records are in the memory of every replica. */
+/** The maximum total size of all leased tasks, because every replica keeps their records in memory. */
 export const LEASED_STATEMENT_BYTES = 8_000_000;
 
-/** Memory of a task's references to files and parents, and of its signals if they are more than ordinary. */
+/**
+ * Estimates the memory used by a task's file and parent references, and by its signals if it has unusually
+ * many.
+ */
 export function statementBytes({
   public_inputs,
   files,
@@ -34,7 +43,10 @@ function signalBytes(public_inputs: TaskRecord["public_inputs"]): number {
   return public_inputs.reduce((bytes, signal) => bytes + STRING_BYTES + (signal?.length ?? 0), 0);
 }
 
-/** Memory of a task's attempts and of the workers that it avoids, if it has more than one attempt. A day of faults leaves up to 80 kB. */
+/**
+ * Estimates the memory used by a task's attempts and failed-worker list, if it has more than one attempt. A
+ * day of failures can add up to 80 kB.
+ */
 export function attemptBytes({ attempts, avoids, failing }: TaskRecord, rules: number): number {
   if (attempts.length <= 1 || rules < RULE.countsAttemptBytes) return 0;
   const listed = FAILED_WORKER_BYTES * ((failing ?? avoids)?.workers.length ?? 0);

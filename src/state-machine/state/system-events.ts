@@ -4,15 +4,18 @@ import { RULE } from "../rules.ts";
 import { currentAttempt } from "./task-lifecycle.ts";
 
 export interface SystemEvent {
-  /** `task.completed`, `worker.dead`, … */
+  /** The event's type, such as `task.completed` or `worker.dead`. */
   readonly name: string;
   readonly body: Readonly<Record<string, string | number | boolean>>;
 }
 
-/** The message of an error stays with its task: it may be long, and is deleted with the task. */
+/**
+ * Extracts an error's code. Events omit the full message, because it may be long and should be deleted with
+ * the task.
+ */
 const ERROR_CODE = /^[\w.-]{1,64}(?=:|$)/;
 
-/** How the attempt ended that the task has just lost. */
+/** Returns the event fields for an attempt that has just ended without a proof, if there is one. */
 function lastAttempt(before: TaskRecord | undefined, task: TaskRecord): SystemEvent["body"] {
   const held = before && currentAttempt(before);
   const ended = held && task.attempts.findLast(({ lease_id }) => lease_id === held.lease_id);
@@ -25,7 +28,7 @@ function lastAttempt(before: TaskRecord | undefined, task: TaskRecord): SystemEv
   };
 }
 
-/** `task.created` for a new task, then `task.<status>` for every new status. */
+/** Returns `task.created` for a new task, or `task.<status>` if its status has changed. */
 export function taskEvent(
   before: TaskRecord | undefined,
   task: TaskRecord,
@@ -47,7 +50,10 @@ export function taskEvent(
   };
 }
 
-/** `worker.registered` for every new process, `worker.<state>` for every new state, `worker.draining`, `worker.paused`. */
+/**
+ * Returns the events for a change to a worker: `worker.registered` for a new process, or any of
+ * `worker.<state>`, `worker.draining` and `worker.paused`.
+ */
 export function workerEvents(before: WorkerRecord | undefined, worker: WorkerRecord): readonly SystemEvent[] {
   const { worker_id, boot_id, state, draining, paused_until, failures = 0 } = worker;
   const of = (what: string): SystemEvent => ({ name: `worker.${what}`, body: { worker_id } });

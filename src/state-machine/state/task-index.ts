@@ -1,6 +1,6 @@
 /**
- * The indexes of tasks: the queue, deadlines, leases by worker, contents, and counts by status. It must be informed of every
- * change of a task.
+ * The in-memory task indexes: the queue, deadlines, leases by worker, content hashes and counts by status.
+ * They must be notified of every change to a task.
  */
 
 import { type Avoiding, isWhole, type OpenTask } from "../record-store.ts";
@@ -19,21 +19,24 @@ import type { WorkerCapacity } from "./worker-capacity.ts";
 
 export class TaskIndex {
   readonly queue: WaitingQueue;
-  /** Leases, by the end of their `max_runtime_ms`. */
+  /** Leases, ordered by when they exceed `max_runtime_ms`. */
   readonly deadlines = new Deadlines();
-  /** Leases that came with an import and that no heartbeat has listed, by the time of the import. */
+  /** Imported leases that no heartbeat has listed yet, ordered by import time. */
   readonly imported = new Deadlines();
   readonly prefetched = new Prefetched();
-  /** Waiting tasks by the time of their next change: the end of a delay, or of one of the times in `failing`. */
+  /** Waiting tasks, ordered by when their delay or the next timer in `failing` elapses. */
   readonly scheduled = new Deadlines();
   /** Open tasks by their deadline. */
   readonly expiries = new Deadlines();
   readonly by_status: Record<TaskStatus, number>;
-  /** Tasks with a lease, by circuit. */
+  /** The number of leased tasks per circuit. */
   readonly leased = new Tally();
   leased_statement_bytes = 0;
   readonly contents = new OpenContents();
-  /** No open task has a larger input. It differs between replicas, so commands must not depend on it. */
+  /**
+   * An upper bound on the input size of any open task. It differs between replicas, so commands must not
+   * depend on it.
+   */
   input_bytes_max = 0;
   readonly #capacity: WorkerCapacity;
   /** Called when an open task ends. */
@@ -44,7 +47,7 @@ export class TaskIndex {
   constructor(options: {
     readonly rules: number;
     readonly capacity: WorkerCapacity;
-    /** These counts lack the open tasks, which are counted when they are added. */
+    /** The stored state. Its counts exclude open tasks, which are counted as they are added. */
     readonly stored: Pick<MetaRecord, "tasks_ended" | "paused" | "turns">;
     readonly ended: (entry: EndedEntry) => void;
     readonly limitOf: (task: TaskRecord) => number | undefined;
@@ -68,7 +71,7 @@ export class TaskIndex {
     return this.#backlog;
   }
 
-  /** Must be called for every new or changed task. */
+  /** Updates all indexes. Must be called for every new or changed task. */
   changed(before: TaskRecord | undefined, after: OpenTask, now: Instant): void {
     if (before !== undefined) this.by_status[before.status]--;
     this.by_status[after.status]++;
@@ -83,7 +86,7 @@ export class TaskIndex {
 
   #count(before: TaskRecord | undefined, after: OpenTask, now: Instant): void {
     const was_open = before !== undefined && !hasEnded(before.status);
-    // A late result ends a failed task a second time.
+    // We don't require `was_open` here, because a late result can move a task from `failed` to `completed`.
     if (before !== undefined && before.status !== after.status && hasEnded(after.status)) {
       const at = isWhole(after) ? after.completed_at : undefined;
       this.#ended({ task_id: after.task_id, at: at ?? now, status: after.status });

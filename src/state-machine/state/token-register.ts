@@ -1,4 +1,4 @@
-/** The table of tokens, all of it in memory. Every router keeps a copy of it. */
+/** The token table, which is held entirely in memory. Every router caches a copy. */
 
 import type { TokenRecord } from "../token-records.ts";
 
@@ -7,7 +7,7 @@ interface TokenStore {
   delete(table: "tokens", key: string): void;
 }
 
-/** Records are ASCII, so characters are bytes. */
+/** Returns a record's size in bytes, which equals its JSON length because records are ASCII. */
 export function bytesOfToken(record: TokenRecord): number {
   return JSON.stringify(record).length;
 }
@@ -17,7 +17,7 @@ export class TokenRegister {
   readonly #records = new Map<string, TokenRecord>();
   #index = 0;
   #bytes = 0;
-  /** Null after a change, until it is needed again. */
+  /** The cached value of `nextExpiry`, or null if it must be recomputed. */
   #nextExpiry: number | undefined | null = null;
 
   constructor(store: TokenStore, records: Iterable<readonly [string, TokenRecord]>) {
@@ -25,7 +25,10 @@ export class TokenRegister {
     for (const [, record] of records) this.#add(record);
   }
 
-  /** Log index of the last change; 0 while the table is empty. A record is deleted only by an entry that writes another. */
+  /**
+   * The log index of the latest change, or 0 if the table is empty. This covers deletions too, because an
+   * entry that deletes a record always writes another.
+   */
   get index(): number {
     return this.#index;
   }
@@ -48,7 +51,7 @@ export class TokenRegister {
     return this.#records.get(sha256);
   }
 
-  /** In the order of their last changes, which is the same on all replicas. */
+  /** Returns all records, least recently changed first. The order is the same on every replica. */
   all(): readonly TokenRecord[] {
     return [...this.#records.values()].sort(
       (a, b) => a.log_index - b.log_index || (a.sha256 < b.sha256 ? -1 : 1),

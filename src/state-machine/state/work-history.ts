@@ -1,32 +1,41 @@
 /**
- * The work of the group in every minute of the last day and every hour of the last 30 days: tasks by circuit, and how long they
- * waited and were proved. The time is that of the log entries. The current step is counted in memory, and each checkpoint writes
- * the record with its page, which has several steps. The places of the pages form a ring, so nothing has to be deleted.
+ * Tracks task counts, waiting times and proving times per circuit, for each minute of the last day and each
+ * hour of the last 30 days. Time is taken from log entries.
+ *
+ * Each minute or hour is a "step", and several steps are stored together as a page. The current step is
+ * counted in memory, and its page is written at each checkpoint. Pages reuse their keys as a ring buffer, so
+ * nothing has to be deleted.
  */
 
 import type { Records } from "../record-store.ts";
 import type { HistoryRecord, HistoryStep, Instant, TaskRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 
-/** The bounds reach from a tenth of a second to an hour. Records have one count for each bound, and one for longer times. */
+/**
+ * Histogram bounds, from 100 ms to one hour. Records store a count for each bound, plus one for longer
+ * durations.
+ */
 export const DURATION_BOUNDS_MS = [
   100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 120_000, 300_000, 900_000, 3_600_000,
 ] as const;
 const BINS = DURATION_BOUNDS_MS.length + 1;
 
-/** Positions in the counts of a circuit. */
+/** Offsets into a circuit's array of counts. */
 export const COUNTED = {
   submitted: 0,
   completed: 1,
   failed: 2,
   lost: 3,
-  /** `waiting` and `proving` are the positions of the first bin of a histogram. */
+  /** `waiting` and `proving` are the offsets of each histogram's first bin. */
   waiting: 4,
   proving: 4 + BINS,
   end: 4 + 2 * BINS,
 } as const;
 
-/** Further bounds for the time of proofs. Their counts follow `COUNTED.end`, and a record has them up to the last that is not 0. */
+/**
+ * Additional, finer bounds for proving times. Their counts start at `COUNTED.end`, and trailing zeros aren't
+ * stored.
+ */
 export const FINE_BOUNDS_MS: readonly number[] = [
   ...Array.from({ length: 30 }, (_, tenth) => 100 * (tenth + 1)),
   ...[3.5, 4, 4.5, 6, 7, 8, 9, 12, 15, 20, 25, 40, 50, 90].map((seconds) => 1_000 * seconds),
@@ -34,19 +43,22 @@ export const FINE_BOUNDS_MS: readonly number[] = [
 ].filter((bound) => !DURATION_BOUNDS_MS.some((coarse) => coarse === bound));
 export const COUNTS_MAX = COUNTED.end + FINE_BOUNDS_MS.length;
 
-/** Stands for all circuits that have no counts of their own. */
+/** The name under which we aggregate circuits that aren't counted individually. */
 export const OTHERS = "";
-/** A step that has ended keeps so many circuits. The others are counted together, because a page is written again and again. */
+/**
+ * The maximum number of circuits stored individually for a finished step. The rest are aggregated to keep
+ * pages small, because they are rewritten often.
+ */
 export const CIRCUITS_MAX = 16;
-/** The current step counts so many circuits separately. */
+/** The maximum number of circuits counted individually in the current step. */
 const CURRENT_CIRCUITS_MAX = 1_000;
 
 interface Scale {
   readonly step_ms: number;
-  /** The number of steps that can be read. */
+  /** How many steps are retained. */
   readonly kept: number;
   readonly page_steps: number;
-  /** Key of the first page's place. */
+  /** The record key of the ring buffer's first page. */
   readonly first_key: number;
 }
 type StepName = HistoryRecord["step"];
@@ -94,12 +106,12 @@ class Series {
   readonly #records: HistoryRecords;
   readonly #name: StepName;
   readonly #scale: Scale;
-  /** The current step, counted since 1970. */
+  /** The current step, in minutes or hours since the Unix epoch. */
   #step: number;
-  /** The other steps of its page. Later ones come from an import. */
+  /** The other steps on the current page. After an import, some may be later than the current step. */
   #others: readonly HistoryStep[] = [];
   #circuits = new Map<string, number[]>();
-  /** The current step has counts that are in no record. */
+  /** Whether the current step has unsaved counts. */
   #changed = false;
 
   constructor(records: HistoryRecords, name: StepName, now: Instant) {
@@ -130,7 +142,7 @@ class Series {
     return String(first_key + (page % (kept / page_steps + 1)));
   }
 
-  /** Returns a stored page; undefined if another page has its place in the ring. */
+  /** Returns a stored page, or undefined if its slot in the ring is empty or holds a different page. */
   #stored(page: number): HistoryRecord | undefined {
     const record = this.#records.get("history", this.#key(page));
     return record?.page === page ? record : undefined;
@@ -194,7 +206,7 @@ class Series {
 export class WorkHistory {
   readonly #series: Readonly<Record<StepName, Series>>;
 
-  /** @param now time of the last log entry that the records include */
+  /** @param now The timestamp of the last log entry reflected in the records. */
   constructor(records: HistoryRecords, now: Instant) {
     this.#series = {
       minute: new Series(records, "minute", now),
@@ -222,11 +234,12 @@ export class WorkHistory {
     if (status === "failed") this.#count(circuit, COUNTED.failed);
     if (status !== "completed") return;
     this.#count(circuit, COUNTED.completed);
-    // A load says nothing about how long the circuit's proofs take.
+    // Skip attempts that loaded a key, because they would distort the circuit's proving times.
     const attempt = task.attempts.find(({ outcome }) => outcome === "completed");
     if (attempt?.load_allowance_ms) return;
     const held_ms = now - (task.started_at ?? now);
-    // A short proof can begin and end between two heartbeats, so only its worker knows how long the task had waited there.
+    // Prefer the worker's reported time. A short proof can start and finish between two heartbeats, so we
+    // can't tell how much of the lease was spent waiting.
     const at = rules >= RULE.finerHistory ? placeOfProof(attempt?.proved_ms ?? held_ms) : undefined;
     this.#count(circuit, at ?? COUNTED.proving + binOf(held_ms));
   }
@@ -242,7 +255,7 @@ export class WorkHistory {
     this.#series.hour.store();
   }
 
-  /** Steps from `first` to `last`, counted since 1970, oldest first. Those without tasks are left out. */
+  /** Yields the steps numbered `first` through `last`, oldest first, omitting those without tasks. */
   *steps(name: StepName, first: number, last: number): Iterable<HistoryStep> {
     for (const { steps } of this.#series[name].pages(first, last))
       for (const step of steps) if (step.number >= first && step.number <= last) yield step;
@@ -256,7 +269,7 @@ export class WorkHistory {
     }
   }
 
-  /** Imports a page of another group. This group must not have had tasks. */
+  /** Imports a page from another cluster. This cluster must not have had any tasks yet. */
   restore(record: HistoryRecord): void {
     this.#series[record.step].restore(record);
   }

@@ -11,21 +11,24 @@ interface WorkerUsage {
   readonly leases: Set<string>;
   /** Leases that no heartbeat has listed yet. */
   readonly unstarted: Set<string>;
-  /** Leases whose result is on its way. They take no slot. */
+  /** Leases whose result is being delivered. They don't occupy a slot. */
   readonly delivering: Set<string>;
   /** Circuits for which this worker is counted as idle. */
   idle: readonly string[];
   /** Circuits for which this worker takes tasks when it has a free slot. */
   served: readonly string[];
   places: number;
-  /** The number of proofs that the worker runs at once. Places for prefetching do not count. */
+  /** How many proofs the worker runs concurrently, excluding its prefetch capacity. */
   slots: number;
 }
 
 const NONE: ReadonlySet<string> = new Set();
 const NO_CIRCUITS: readonly string[] = [];
 
-/** Whether tasks can count on the worker: it is heard, takes tasks, and does not fail all of them. */
+/**
+ * Whether the scheduler can rely on the worker: it is responsive, accepts tasks, and isn't paused for
+ * repeated failures.
+ */
 export function isWorking({ state, draining, paused_until, max_concurrent_tasks }: WorkerRecord): boolean {
   return state === "active" && !draining && paused_until === undefined && max_concurrent_tasks > 0;
 }
@@ -33,14 +36,17 @@ export function isWorking({ state, draining, paused_until, max_concurrent_tasks 
 export class WorkerCapacity {
   /** These are called whenever the record or the leases of a worker change. */
   readonly watchers = new Set<(worker_id: string) => void>();
-  /** Rises with each change that can alter which worker a failed task awaits, apart from the workers' leases. */
+  /**
+   * Incremented on any worker change that could affect who may retry a failed task. Lease changes don't
+   * count.
+   */
   revision = 0;
   readonly #usage_by_worker = new Map<string, WorkerUsage>();
   readonly #serving = new Map<string, Set<WorkerUsage>>();
   /** The number of workers that are neither dead nor draining, and their slots, by circuit. */
   readonly provers = new Tally();
   readonly slots_by_circuit = new Tally();
-  /** The number of working workers that could start a proof now, by circuit. */
+  /** The number of healthy workers that could start a proof now, per circuit. */
   readonly idle = new Tally();
   /** Workers that failed too many tasks in a row, with the end of their pause. */
   readonly #failing = new Map<string, Instant>();
@@ -96,7 +102,10 @@ export class WorkerCapacity {
     return this.#usage_by_worker.get(worker_id)?.unstarted ?? NONE;
   }
 
-  /** Number of places without a lease. A worker that registered again with fewer has 0, not a negative number. */
+  /**
+   * Returns how many more leases the worker can take. Never negative, even if it has re-registered with a
+   * lower capacity.
+   */
   free(worker: WorkerRecord): number {
     const usage = this.#usage_by_worker.get(worker.worker_id);
     const taken = usage === undefined ? 0 : usage.leases.size - usage.delivering.size;
@@ -110,7 +119,10 @@ export class WorkerCapacity {
     return Math.max(0, this.free(worker) - (worker.prefetch ?? 0));
   }
 
-  /** The workers that take tasks of this circuit with these needs, now or later. In any order. */
+  /**
+   * Yields the workers that serve this circuit and meet these requirements, even if they are busy, in no
+   * particular order.
+   */
   *serving(circuit: string, needs: string): Iterable<WorkerRecord> {
     for (const { worker } of this.#serving.get(circuit) ?? [])
       if (worker !== undefined && meets(worker, needs)) yield worker;

@@ -1,4 +1,4 @@
-/** The records of workers, all of which are in memory. */
+/** The worker table, which is held entirely in memory. */
 import type { Owned } from "../owners.ts";
 import type { MetaRecord, WorkerRecord } from "../records.ts";
 import type { ChangedRecords } from "./change-tracker.ts";
@@ -47,7 +47,7 @@ export class Workers {
     return this.#workers.values();
   }
 
-  /** Returns the workers in order of their ids. */
+  /** Returns all workers, sorted by ID. */
   sorted(): readonly WorkerRecord[] {
     return Array.from(this.#workers.values()).sort((a, b) => (a.worker_id < b.worker_id ? -1 : 1));
   }
@@ -57,7 +57,7 @@ export class Workers {
     this.#set(worker);
   }
 
-  /** Changes a worker without an event. */
+  /** Updates a worker without emitting an event. */
   putSilently(worker: WorkerRecord): void {
     this.#set(worker);
   }
@@ -82,7 +82,11 @@ export class Workers {
     this.#set({ ...worker, leases_granted: (worker.leases_granted ?? 0) + leases });
   }
 
-  /** @param more negative for a lease that was counted and then ended in another way */
+  /**
+   * Adjusts a worker's count of completed or failed leases.
+   *
+   * @param more The amount to add. Negative to undo the count for a lease whose outcome has changed.
+   */
   countEnded(worker_id: string, as: "leases_completed" | "leases_failed", more = 1): void {
     const worker = this.get(worker_id);
     if (worker !== undefined) this.#set({ ...worker, [as]: Math.max(0, (worker[as] ?? 0) + more) });

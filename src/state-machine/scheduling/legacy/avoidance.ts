@@ -22,7 +22,7 @@ export function turnOf(failed: FailedWorker | undefined, { recovered_at = 0 }: W
 
 /** The workers of one circuit that could take a task. */
 export interface RivalsByRules9 {
-  /** Yields the workers that are active and do not fail all their tasks. */
+  /** Yields the active workers that aren't failing all their tasks. */
   working(): Iterable<WorkerRecord>;
   isIdle(worker: WorkerRecord): boolean;
 }
@@ -112,8 +112,8 @@ export class AvoidedByRules9 {
   }
 
   /**
-   * Returns why the worker may not take the task now, or undefined if it may. Once the cluster runs newer rules, these old exclusions are
-   * ignored, because their cooldowns can last for days.
+   * Returns why the worker can't take the task now, or undefined if it can. Once the cluster runs a newer
+   * version, these old exclusions are ignored, because their cooldowns can last for days.
    */
   obstacle(
     worker: WorkerRecord,
