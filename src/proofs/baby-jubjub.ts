@@ -1,5 +1,6 @@
-// Baby Jubjub, the curve whose coordinates are elements of the scalar field (EIP-2494), and EdDSA over it with Poseidon as
-// circomlib has it: S·B = R + 8·h·A with h = Poseidon(R, A, message). Identities and issuers are points of it.
+// The Baby Jubjub curve (EIP-2494), whose coordinates are elements of BN254's scalar field, and circomlib's
+// EdDSA-Poseidon signatures over it: S·B = R + 8·h·A, where h = Poseidon(R, A, message). The public keys of
+// Semaphore identities and credential issuers are points on this curve.
 
 import { babyjubjub } from "@noble/curves/misc.js";
 import { poseidon } from "./poseidon/poseidon.ts";
@@ -12,17 +13,20 @@ export const SUBGROUP_ORDER = 27360303589799094027808007181571593860768139721585
 
 export type Coordinates = readonly [x: bigint, y: bigint];
 
-/** The public key of a secret scalar between 0 and the subgroup's order. */
+/** Derives the public key from a secret scalar, which must be between 0 and the subgroup order. */
 export function publicKeyOf(secret: bigint): Coordinates {
   return coordinatesOf(Point.BASE.multiply(secret));
 }
 
-/** Semaphore's name for an identity. */
+/** Computes the commitment that identifies a member of a Semaphore group. */
 export function identityCommitment(secret: bigint): bigint {
   return poseidon(publicKeyOf(secret));
 }
 
-/** Returns undefined for coordinates outside the subgroup, and for the neutral point, under which any signature would verify. */
+/**
+ * Parses a public key. Returns undefined for a point outside the subgroup, and for the identity element, for
+ * which anyone could forge signatures.
+ */
 export function pointOf([x, y]: Coordinates): CurvePoint | undefined {
   try {
     const point = Point.fromAffine({ x, y });
@@ -38,7 +42,10 @@ export interface Signature {
   readonly s: bigint;
 }
 
-/** `key` is a point of the subgroup, `s` is below the subgroup's order. */
+/**
+ * Verifies an EdDSA-Poseidon signature. `key` must be in the subgroup, and `s` must be below the subgroup
+ * order.
+ */
 export function verifies({ r8, s }: Signature, key: CurvePoint, message: bigint): boolean {
   const [x, y] = coordinatesOf(key);
   const challenge = (8n * poseidon([...r8, x, y, message])) % SUBGROUP_ORDER;

@@ -1,9 +1,9 @@
-// Bytes in JSON: "0x" and hexadecimal digits.
+// Parses byte strings, which we encode in JSON as 0x-prefixed hex.
 
 import { hexToBytes } from "@noble/hashes/utils.js";
 import { Malformed } from "./malformed.ts";
 
-/** Throws `Malformed`. */
+/** Decodes a 0x-prefixed hex string of at most `max` bytes. Throws `Malformed` if it is invalid. */
 export function readBytes(text: unknown, name: string, max: number): Uint8Array {
   if (typeof text !== "string" || !text.startsWith("0x"))
     throw new Malformed(`${name} must be a string that starts with 0x`);

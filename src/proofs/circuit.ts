@@ -1,5 +1,6 @@
-// The interface of a circuit: its input schema, the public statement of a task, the witness for the prover, and the verification
-// of proofs. The coordinator computes the statement itself and does not accept one from a prover.
+// The interface that built-in circuits implement: an input schema, a task's public statement, the prover's
+// witness input, and proof verification. The cluster always computes the statement itself instead of trusting
+// the prover's.
 
 import type { z } from "zod";
 import type { Rejection } from "./malformed.ts";
@@ -7,13 +8,16 @@ import type { Steps } from "./steps.ts";
 
 export type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json };
 
-/** The output of a circuit's `input` schema: defaults filled in, keys in a fixed order, so that equal content has equal text. */
+/**
+ * The output of a circuit's `input` schema. Defaults are filled in and keys have a fixed order, so equivalent
+ * inputs serialize identically.
+ */
 export type CanonicalInput = { readonly [field: string]: Json };
 
 export interface Statement {
-  /** The public signals in the circuit's order, canonical decimals below the field's order. */
+  /** The public signals in the circuit's order, as canonical decimal strings below the field order. */
   readonly public_inputs: readonly string[];
-  /** "0x" and 64 hex digits, for circuits with a Merkle tree. */
+  /** The root as "0x" followed by 64 hex digits. Only set for circuits with a Merkle tree. */
   readonly merkle_root?: string;
 }
 
@@ -28,24 +32,29 @@ export type Verdict = { readonly valid: true } | Rejection;
 /** All signals of the circuit by name, including private ones. Values are elements of the field. */
 export type WitnessInput = Readonly<Record<string, bigint | readonly bigint[]>>;
 
-/** The reason why a valid input has no proof, for example a wrong signature or Merkle path. */
+/**
+ * Explains why a well-formed input can't be proved, for example because a signature or Merkle path is wrong.
+ */
 export interface Contradiction {
   /** The field of the submission that is wrong. */
   readonly field: string;
-  /** The text continues the field's name, as in "is not …". It must not contain values, because inputs are private. */
+  /**
+   * The part of the error message that follows the field name, such as "is not …". It must not contain
+   * values, because inputs are private.
+   */
   readonly detail: string;
 }
 
 export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
-  /** Name in routes and leases, like "merkle". */
+  /** The name used in routes and leases, such as "merkle". */
   readonly name: string;
-  /** Name in tasks, like "merkle_proof". */
+  /** The name used in task records, such as "merkle_proof". */
   readonly circuit_type: string;
-  /** The statement that a proof proves, in one sentence. */
+  /** A one-sentence summary of what the circuit proves. */
   readonly description: string;
   /** SHA-256 of the verifying key's canonical JSON, 64 hex digits. Workers send it when they register. */
   readonly vk_hash: string;
-  /** The key is in the format of snarkjs. */
+  /** The verifying key, in snarkjs format. */
   readonly verifying_key: unknown;
   /** How the keys were generated. With "dev-single-party", the person who generated them can forge proofs. */
   readonly setup: string;
@@ -53,13 +62,19 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   readonly signals: readonly Signal[];
   /** Validates the circuit's own fields of a submission and makes them canonical; other fields are dropped. */
   readonly input: z.ZodType<Input>;
-  /** The statement takes microseconds. Others need Poseidon hashes, which take milliseconds. */
+  /**
+   * Set if computing the statement takes only microseconds. Other circuits need Poseidon hashes, which take
+   * milliseconds.
+   */
   readonly quick?: true;
-  /** Runs the checks that take milliseconds and are therefore not part of `input`. Returns undefined if the input has a proof. */
+  /**
+   * Runs the checks that are too slow for the `input` schema. Returns undefined if the input can be proved.
+   */
   contradiction(input: Input): Steps<Contradiction | undefined>;
   /**
-   * The public statement of one task, computed once, at submission; for a large input that takes a few hundred
-   * milliseconds. `input` is an output of the schema and is not validated again; `blinding` is decimal, from `newBlinding`.
+   * Computes a task's public statement. This runs once, at submission, and can take a few hundred
+   * milliseconds for a large input. `input` must already have been parsed by the schema. `blinding` is a
+   * decimal string from `newBlinding`.
    */
   statement(task: {
     readonly task_id: string;
@@ -67,8 +82,9 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
     readonly blinding: string;
   }): Steps<Statement>;
   /**
-   * The input of the prover's witness calculator. Validates `input`, which came over the network, and throws if the schema
-   * refuses it. `context` is that of the task, `blinding` has 248 bits at most.
+   * Builds the input for the prover's witness calculator. `input` arrives over the network, so this validates
+   * it again and throws if it is invalid. `context` is the task's context, and `blinding` is at most 248 bits
+   * long.
    */
   witness(task: {
     readonly input: unknown;
@@ -77,7 +93,7 @@ export interface Circuit<Input extends CanonicalInput = CanonicalInput> {
   }): WitnessInput;
   /**
    * Compares the submitted signals with the expected ones as strings, then verifies the proof. Never throws,
-   * for any input. A proof can be re-randomised, so its bytes do not identify it.
+   * whatever the input. Proofs can be re-randomized, so don't use a proof's bytes to identify it.
    */
   verify(proof: unknown, publicInputs: unknown, expected: readonly string[]): Verdict;
   verifyInSteps(proof: unknown, publicInputs: unknown, expected: readonly string[]): Steps<Verdict>;

@@ -1,5 +1,6 @@
-// Schemas for numbers in circuit inputs: decimal strings, because JSON numbers are exact only up to 2^53. Each number has exactly one
-// valid string, so equal inputs have equal text. Error messages do not contain the value, because inputs are private.
+// Schemas for numbers in circuit inputs. We use decimal strings, because JSON numbers are exact only up to
+// 2^53. Each number has exactly one valid representation, so equal inputs serialize identically. Error
+// messages never include the value, because inputs are private.
 
 import * as z from "zod";
 import { FIELD_ORDER, parseDecimal } from "./field.ts";

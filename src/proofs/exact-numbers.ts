@@ -1,37 +1,43 @@
-// JSON whose numbers keep their value. `JSON.parse` rounds each number to a double, but other languages write integers of 64 bits
-// and more. A reviver sees the digits only from Node 21 on, and takes half a second for 1 MB of numbers.
+// Parses and serializes JSON without losing numeric precision.
+//
+// `JSON.parse` rounds every number to a double, but other languages write integers of 64 bits or more. We
+// don't use a reviver, because it can see the original digits only in Node 21 and later, and takes half a
+// second per megabyte of numbers.
 
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
-/** A text without any of these has only small integers. */
+/** Matches anything that might lose precision. JSON that doesn't match contains only small integers. */
 const DOUBTFUL = /\d[.eE]|\d{16}|-0/;
 
 const PARTS_MAX = 4_096;
-/** Equal numbers up to this length share an object, because a text can have a million of them. */
+/** Numbers up to this many characters are interned, because a document can contain a million of them. */
 const SHORT_LENGTH = 6;
 
 const { rawJSON } = JSON as { readonly rawJSON?: (text: string) => unknown };
 
-/** Present while {@link withDigits} runs: what stands in for each text, and the texts in their order. */
+/**
+ * Set while {@link withDigits} runs. `mark` is the placeholder string, and `texts` holds its replacements in
+ * order.
+ */
 let writing: { mark?: string; readonly texts: string[] } | undefined;
 
 function markFor(text: string): string {
   if (writing === undefined) throw new TypeError("this value can be written only by writeExactJson");
-  // The mark is random, so that no string of the value equals it.
+  // Use a random placeholder, so that it can't collide with a string in the value.
   writing.mark ??= `n${crypto.getRandomValues(new BigUint64Array(1))[0]?.toString(36)}`;
   writing.texts.push(text);
   return writing.mark;
 }
 
-/** A value that {@link writeExactJson} writes as this text, which must be valid JSON. */
+/** Wraps `text`, which must be valid JSON, so that {@link writeExactJson} emits it unchanged. */
 export function verbatim(text: string): { toJSON(): string } {
   return { toJSON: () => markFor(text) };
 }
 
-/** A number of a JSON text as it was written. */
+/** A JSON number that keeps its original source text. */
 export class ExactNumber {
   readonly text: string;
 
-  /** @throws {SyntaxError} if JSON has no such number */
+  /** @throws {SyntaxError} If `text` isn't a valid JSON number. */
   constructor(text: string) {
     if (!NUMBER.test(text)) throw new SyntaxError("the text is not a JSON number");
     this.text = text;
@@ -46,7 +52,10 @@ export class ExactNumber {
   }
 }
 
-/** Runs a function that calls `JSON.stringify`, and gives each {@link ExactNumber} its digits in the result. */
+/**
+ * Runs a function that calls `JSON.stringify`, then inserts the original digits of each {@link ExactNumber}
+ * into its output.
+ */
 export function withDigits(stringify: () => string): string {
   const outer = writing;
   const own: typeof writing = { texts: [] };
@@ -60,20 +69,23 @@ export function withDigits(stringify: () => string): string {
   }
 }
 
-/** As `JSON.stringify`, and writes an {@link ExactNumber} without quotes. */
+/**
+ * Like `JSON.stringify`, but writes each {@link ExactNumber} as an unquoted number with its original digits.
+ */
 export function writeExactJson(value: unknown, indent?: number): string {
   return withDigits(() => JSON.stringify(value, undefined, indent));
 }
 
-/** The digits from the first to the last that is not zero. */
+/** Returns a number's significant digits, without leading or trailing zeros. */
 function significant(number: string): string {
   const [mantissa = ""] = number.split(/e/i);
   return /[1-9](?:\d*[1-9])?/.exec(mantissa.replace(".", ""))?.[0] ?? "";
 }
 
 /**
- * Whether `JSON.parse` and `JSON.stringify` would make another number of it. `1.10` stays the same as `1.1`. An integer must stay
- * one, because a prover that expects 1000000000000000000000 cannot read `1e+21`.
+ * Checks whether a round trip through `JSON.parse` and `JSON.stringify` would change the number. Turning
+ * `1.10` into `1.1` doesn't count as a change. Turning an integer into exponent notation does, because a
+ * prover that expects 1000000000000000000000 can't read `1e+21`.
  */
 export function changesValue(number: string): boolean {
   if (number === "-0") return true;
@@ -81,17 +93,23 @@ export function changesValue(number: string): boolean {
   const printed = String(double);
   if (printed === number) return false;
   if (!/[.eE]/.test(number) || !Number.isFinite(double) || Object.is(double, -0)) return true;
-  // The double is the nearest one, so equal digits have equal exponents.
+  // Parsing picks the nearest double, so if the significant digits match, the exponents do too.
   return significant(printed) !== significant(number);
 }
 
-/** Also true for an integer such as 1234567890123456800, which prints the same but is another number in calculations. */
+/**
+ * Like `changesValue`, but also true for an integer such as 1234567890123456800, which prints unchanged but
+ * has a different value in calculations.
+ */
 export function losesDigits(number: string): boolean {
   if (/[.eE]/.test(number)) return changesValue(number);
   return !Number.isSafeInteger(Number(number)) || number === "-0";
 }
 
-/** The position after the string that begins at `start`. A regular expression would overflow its stack on many escapes. */
+/**
+ * Returns the index just past the string literal that begins at `start`. We scan manually, because a regular
+ * expression would overflow the stack on a string with many escapes.
+ */
 function endOfString(text: string, start: number): number {
   for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
     let backslashes = 0;
@@ -101,11 +119,11 @@ function endOfString(text: string, start: number): number {
   return text.length;
 }
 
-/** The text with quotes around the chosen numbers. Undefined if it has none. */
+/** Puts quotes around the numbers that `isChosen` selects. Returns undefined if it selects none. */
 function withQuoted(text: string, isChosen: (number: string) => boolean): string | undefined {
   if (!DOUBTFUL.test(text)) return undefined;
   const next = /"|-?\d+[.eE][\d.eE+-]*|-?\d{16,}|-0/g;
-  // Joined from time to time, because a million small strings take many times the memory of their text.
+  // Join the parts periodically, because a million small strings use far more memory than one long string.
   const joined: string[] = [];
   const parts: string[] = [];
   let copied = 0;
@@ -124,10 +142,11 @@ function withQuoted(text: string, isChosen: (number: string) => boolean): string
 type Parts = Record<string | number, unknown>;
 
 /**
- * The value of a JSON text, with an {@link ExactNumber} for each number that a double would change.
- *
- * @param value what `JSON.parse` has made of `text`. It is not changed, and is itself the result if no number is chosen.
- * @param isChosen is asked for each number except integers of up to 15 digits
+ * Returns parsed JSON in which an {@link ExactNumber} replaces each number that would change if stored as a
+ * double.
+ * @param value The result of `JSON.parse(text)`. It is never modified, and is returned as is if no number
+ *   needs replacing.
+ * @param isChosen Selects the numbers to replace. It isn't called for integers of up to 15 digits.
  */
 export function withExactNumbers(
   { value, text }: { readonly value: unknown; readonly text: string },
@@ -142,7 +161,8 @@ export function withExactNumbers(
     if (digits.length <= SHORT_LENGTH) short.set(digits, number);
     return number;
   };
-  // A string in the place of a number is one of the chosen. JSON can be nested more deeply than the stack allows.
+  // Walk both trees together. Where the original has a number and the copy has a string, we quoted that
+  // number. Use an explicit stack, because JSON can be nested deeply enough to overflow the call stack.
   const open: (readonly [Parts, Parts])[] = [[{ 0: value }, exact as unknown as Parts]];
   for (let pair = open.pop(); pair !== undefined; pair = open.pop()) {
     const [plain, own] = pair;
@@ -155,7 +175,7 @@ export function withExactNumbers(
   return exact[0];
 }
 
-/** A copy in which `replace` has replaced each {@link ExactNumber}. */
+/** Returns a deep copy in which each {@link ExactNumber} is mapped through `replace`. */
 export function replaceExactNumbers(value: unknown, replace: (number: ExactNumber) => unknown): unknown {
   if (value instanceof ExactNumber) return replace(value);
   if (typeof value !== "object" || value === null) return value;
@@ -170,7 +190,10 @@ export function hasExactNumbers(value: unknown): boolean {
   return value instanceof ExactNumber || Object.values(value).some(hasExactNumbers);
 }
 
-/** How many characters longer its JSON is than that of the rounded value. Unlike writing it, this needs no memory. */
+/**
+ * Counts how many characters the exact numbers add to the value's JSON, compared with rounded numbers. This
+ * avoids the memory cost of serializing the value.
+ */
 export function extraCharacters(value: unknown): number {
   if (typeof value !== "object" || value === null) return 0;
   if (value instanceof ExactNumber) return value.text.length - JSON.stringify(Number(value.text)).length;

@@ -2,7 +2,10 @@
 
 import { Malformed, StatementMismatch } from "./malformed.ts";
 
-/** The first difference, or undefined if all are equal. Accepts any value. */
+/**
+ * Returns an error that describes the first mismatch, or undefined if the lists are equal. `publicInputs` may
+ * be of any type.
+ */
 export function difference(publicInputs: unknown, expected: readonly string[]): Malformed | undefined {
   if (!Array.isArray(publicInputs) || publicInputs.length !== expected.length) {
     return new Malformed(`the public inputs must be a list of length ${expected.length}`);

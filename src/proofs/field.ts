@@ -1,12 +1,12 @@
-// The scalar field of BN254, and the conversion of bytes to its elements. Hashes are cut to 31 bytes, which are always below the
-// field's order, so no value is reduced.
+// BN254's scalar field, and conversions from bytes to field elements. Hashes are truncated to 31 bytes, so
+// they are always below the field order and never need to be reduced.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 
 export const FIELD_ORDER = 0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001n;
 
-/** The largest number of bytes that is always below the field's order. */
+/** The largest number of bytes that always fits in a field element. */
 export const ELEMENT_BYTES = 31;
 
 /** The first 248 bits of SHA-256, big-endian. */
@@ -14,12 +14,15 @@ export function hashToField(bytes: Uint8Array): bigint {
   return bytesToField(sha256(bytes).subarray(0, ELEMENT_BYTES));
 }
 
-/** 248 random bits as a decimal string. They prevent that guessed inputs are tested against public signals. */
+/**
+ * Generates 248 random bits as a decimal string. The blinding stops others from testing guessed inputs
+ * against the public signals.
+ */
 export function newBlinding(): string {
   return bytesToField(crypto.getRandomValues(new Uint8Array(ELEMENT_BYTES))).toString();
 }
 
-/** "0x" and 64 digits. */
+/** Formats a field element as "0x" followed by 64 hex digits. */
 export function fieldToHex(element: bigint): string {
   return `0x${element.toString(16).padStart(64, "0")}`;
 }
@@ -27,7 +30,10 @@ export function fieldToHex(element: bigint): string {
 /** The pattern allows 115 digits, because the coordinates of BLS12-381 are that long. */
 const CANONICAL_DECIMAL = /^(?:0|[1-9][0-9]{0,114})$/;
 
-/** The number that a canonical decimal below `bound` stands for; undefined for anything else ("00", "+1", hex, 7). */
+/**
+ * Parses a canonical decimal string below `bound`. Returns undefined for anything else, such as "00", "+1",
+ * hex or the number 7.
+ */
 export function parseDecimal(text: unknown, bound: bigint): bigint | undefined {
   if (typeof text !== "string" || !CANONICAL_DECIMAL.test(text)) return undefined;
   const value = BigInt(text);

@@ -20,9 +20,9 @@ import { verifyingKeyHash } from "./verifying-key.ts";
 
 interface CircuitTask<Input> {
   readonly input: Input;
-  /** 248 random bits that only the coordinator and the worker know. */
+  /** 248 random bits that only the cluster and the worker know. */
   readonly blinding: bigint;
-  /** Hash of circuit, key and task. It is a public signal or part of one. */
+  /** A hash of the circuit, key and task. The circuit exposes it as a public signal, or as part of one. */
   readonly context: bigint;
 }
 

@@ -24,12 +24,14 @@ export const circuits = byName([merkle, semaphore, credential, range, preimage])
 
 const withNoop = byName([...circuits.values(), noop]);
 
-/** Includes the circuit `noop`, which proves nothing, only for benchmarks (`BENCH`). */
+/**
+ * Returns the available built-in circuits. `noop`, which proves nothing, is included only if `BENCH` is set.
+ */
 export function circuitsOf({ bench }: { readonly bench: boolean }): ReadonlyMap<string, Circuit> {
   return bench ? withNoop : circuits;
 }
 
-/** No circuit can be registered under the name of a built-in one, or under one that is a route below `/api/v1/tasks`. */
+/** Checks whether a circuit name is reserved for a built-in circuit or for a route under `/api/v1/tasks`. */
 export function isReservedName(name: string): boolean {
   return circuitsOf({ bench: true }).has(name) || name === "batch" || name === "bulk";
 }

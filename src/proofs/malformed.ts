@@ -1,8 +1,9 @@
-// Code in this folder throws `Malformed`, and the functions that others call return it as a value.
+// Verification errors. Code in this directory throws `Malformed` internally, and its entry points convert the
+// error to a return value.
 
 import type { Steps } from "./steps.ts";
 
-/** Why something is not a valid key, point or proof. */
+/** Thrown when a key, point or proof is invalid. */
 export class Malformed extends Error {
   override readonly name = "Malformed";
 }

@@ -1,5 +1,6 @@
-// Reads the input of a circuit as circom does. The router takes the public signals from it, and the pool all signals, so both
-// understand it alike. Errors name a signal and never show a value.
+// Parses a circuit's input the way circom does. The router uses this for the public signals and the pool for
+// all signals, so they always interpret an input identically. Errors include the signal's name, but never its
+// value.
 
 import { ExactNumber } from "./exact-numbers.ts";
 import { SIGNALS_MAX } from "./systems/bounds.ts";
@@ -7,9 +8,9 @@ import { InvalidField } from "./systems/system.ts";
 
 export { InvalidField };
 
-/** A whole number in a spelling that `BigInt` reads. */
+/** An integer in any form that `BigInt` accepts. */
 export type Literal = number | bigint | boolean | string;
-/** The values of each signal, with lists flattened. A field of a bus has its full name, such as `p[0].x`. */
+/** Maps each signal to its flattened values. Bus fields are keyed by their full name, such as `p[0].x`. */
 export type SignalValues = ReadonlyMap<string, readonly Literal[]>;
 
 const LEVELS_MAX = 32;
@@ -18,7 +19,7 @@ const LITERAL_LENGTH_MAX = 4_096;
 const BLANKS_NAMED_MAX = 5;
 const INTEGER = /^\s*(?:[+-]?[0-9]+|0x[0-9a-f]+|0o[0-7]+|0b[01]+)\s*$/i;
 
-/** The name under which the main component declares it: `p` for `p[0].x`. */
+/** Returns a signal's top-level name, as the main component declares it: `p` for `p[0].x`. */
 export function rootOf(name: string): string {
   const end = name.search(/[.[]/);
   return end < 0 ? name : name.slice(0, end);
@@ -29,13 +30,16 @@ export function toElement(literal: Literal, order: bigint): bigint {
   return rest < 0n ? rest + order : rest;
 }
 
-/** Whether `toElement` loses information. A small negative number is only another spelling. */
+/**
+ * Whether `toElement` would lose information. A small negative number is fine, because it is just another way
+ * to write a field element.
+ */
 export function exceedsField(literal: Literal, order: bigint): boolean {
   const value = BigInt(literal);
   return value >= order || value <= -order;
 }
 
-/** One name for each number: `m[0]`, `m[1]`. */
+/** Expands array signals into one name per element, such as `m[0]` and `m[1]`. */
 export function elementNames(
   signals: readonly { readonly name: string; readonly count?: number | undefined }[],
 ): readonly string[] {
@@ -45,8 +49,9 @@ export function elementNames(
 }
 
 /**
- * @param field the name of `input` in errors
- * @param isPublic if given, only these fields of `input` are read
+ * Flattens an input object into a map from signal names to values.
+ * @param field What to call `input` in error messages.
+ * @param isPublic If set, only the fields that it selects are read.
  * @throws {InvalidField}
  */
 export function readSignals(
@@ -57,7 +62,8 @@ export function readSignals(
   if (!isRecord(input)) throw new InvalidField(field, "must be an object");
   const signals = new Map<string, readonly Literal[]>();
   const invalid = (name: string, detail: string) => new InvalidField(`${field}.${name}`, detail);
-  // snarkjs reads a blank string as 0, and inputs are padded with it. In a statement it is more likely a value that was forgotten.
+  // snarkjs treats a blank string as 0, and people pad their inputs that way. In a public signal, a blank is
+  // more likely a forgotten value, so we reject it there.
   const accepts = (value: unknown): value is Literal =>
     isLiteral(value) || (isPublic === undefined && isBlank(value));
 
@@ -79,7 +85,8 @@ export function readSignals(
       }
       if (signals.has(name)) throw invalid(name, "is given twice");
       signals.set(name, values);
-      // Full names can take 90 times the memory of the JSON, which a router does not have.
+      // Stop early, because the full names can use 90 times as much memory as the JSON, which would exhaust a
+      // router.
       if (isPublic !== undefined && signals.size > SIGNALS_MAX) {
         throw new InvalidField(field, `has more than ${SIGNALS_MAX} public signals`);
       }
@@ -106,7 +113,10 @@ function blankIn(value: unknown, levels: number): string | undefined {
   return undefined;
 }
 
-/** A blank salt gives a valid proof that hides nothing. A blank public input is refused, and a context is replaced. */
+/**
+ * Warns about blank private inputs, because a blank salt produces a valid proof that hides nothing. Public
+ * inputs and the context need no warning: a blank public input is rejected, and the context is overwritten.
+ */
 export function blankWarnings(
   input: unknown,
   signals: readonly { readonly name: string; readonly from?: string | undefined }[] = [],
@@ -121,12 +131,17 @@ export function blankWarnings(
   return warnings;
 }
 
-/** Whether it is a whole number of any size that JSON had without quotes, as Go writes a `big.Int`. */
+/**
+ * Whether the value was an unquoted integer of any size in the JSON, which is how Go serializes a `big.Int`.
+ */
 export function isUnquotedInteger(value: unknown): boolean {
   return (typeof value === "number" || value instanceof ExactNumber) && /^-?\d+$/.test(String(value));
 }
 
-/** A copy that {@link readSignals} reads exactly. The value must be from a parser that has kept all digits. */
+/**
+ * Returns a copy with large integers converted to strings, so that {@link readSignals} reads them exactly.
+ * The value must come from a parser that preserves all digits.
+ */
 export function withQuotedIntegers(value: unknown, levels = LEVELS_MAX): unknown {
   if (Number.isSafeInteger(value)) return value;
   if (value instanceof ExactNumber || isUnquotedInteger(value)) return String(value);
@@ -137,7 +152,7 @@ export function withQuotedIntegers(value: unknown, levels = LEVELS_MAX): unknown
   );
 }
 
-/** @throws {InvalidField} if a bus is given both as a flat list and by its fields */
+/** Throws `InvalidField` if a bus is supplied both as a flat list and as individual fields. */
 export function refuseOverlap(signals: SignalValues, field: string): void {
   for (const name of signals.keys()) {
     const root = rootOf(name);
@@ -148,8 +163,8 @@ export function refuseOverlap(signals: SignalValues, field: string): void {
 }
 
 /**
- * The values of those `declared` signals that are given. A bus that is given as a flat list is divided among its fields, which
- * `declared` has in circom's order.
+ * Picks the values of the `declared` signals out of `given`. A bus that was supplied as a flat list is split
+ * among its fields, so `declared` must list them in circom's order.
  *
  * @throws {InvalidField}
  */
@@ -191,8 +206,8 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
 }
 
 /**
- * JSON has a buffer as `{"type":"Buffer","data":[1]}` and a typed array as `{"0":1}`. Neither can be a bus, whose values are
- * numbers and whose names are not.
+ * Converts serialized buffers (`{"type":"Buffer","data":[1]}`) and typed arrays (`{"0":1}`) to plain arrays.
+ * Neither can be mistaken for a bus, because a bus has numeric values and non-numeric field names.
  */
 function withLists(value: unknown, levels = LEVELS_MAX): unknown {
   if (levels === 0) return value;

@@ -1,17 +1,21 @@
-// Long computations in steps. The coordinator handles other requests between the steps; a prover runs them without a pause.
+// Long computations are written as generators that yield between steps. The router handles other requests at
+// each yield, while a prover runs them straight through.
 
-/** Whether other computations have done the work, so that only one short step is left. */
+/**
+ * Reports whether another computation, such as a batch, has already done this one's work, leaving only a
+ * short final step.
+ */
 export type IsDecided = () => boolean;
 
 export type Steps<Result> = Generator<IsDecided | undefined, Result, undefined>;
 
-/** Pauses, and then runs one long step. */
+/** Yields, and then runs `compute` as one long step. */
 export function* inItsOwnTurn<Result>(compute: () => Result): Steps<Result> {
   yield;
   return compute();
 }
 
-/** Runs all steps without a pause. */
+/** Runs a computation to completion synchronously. */
 export function atOnce<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
@@ -19,13 +23,13 @@ export function atOnce<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** One short step, without a pause. */
+/** Wraps a short computation as `Steps` that never yield. */
 // biome-ignore lint/correctness/useYield: it has nothing to pause between
 export function* inOneStep<Result>(compute: () => Result): Steps<Result> {
   return compute();
 }
 
-/** Works through a list in parts of `size`, with a pause between two parts. */
+/** Processes a list in chunks of `size` items, yielding between chunks. */
 export function* inParts<Item, Result>(
   items: readonly Item[],
   size: number,
@@ -39,13 +43,16 @@ export function* inParts<Item, Result>(
   return results;
 }
 
-/** Computes a result once. Each caller takes the next step, so the work survives a caller that stops. */
+/**
+ * Memoizes a computation. Concurrent callers all advance the same generator, so it still finishes if one of
+ * them gives up.
+ */
 export function shared<Result>(start: () => Steps<Result>): () => Steps<Result> {
   let steps: Steps<Result> | undefined;
   let last: IteratorResult<unknown, Result> | undefined;
   return function* () {
     while (!last?.done) {
-      // A generator that has thrown cannot go on, so it is kept only after its step.
+      // A generator can't be resumed after it throws, so we keep it only if the step succeeds.
       const running = steps ?? start();
       steps = undefined;
       last = running.next();

@@ -1,7 +1,10 @@
 const NOT_ASCII = /[\u0080-\uffff]/;
 const encoder = new TextEncoder();
 
-/** Bytes of a text in UTF-8. Most texts are ASCII, and need no copy to be counted. */
+/**
+ * Returns a string's length in UTF-8 bytes. Most strings are ASCII, which we can measure without encoding a
+ * copy.
+ */
 export function utf8Length(text: string): number {
   return NOT_ASCII.test(text) ? encoder.encode(text).byteLength : text.length;
 }

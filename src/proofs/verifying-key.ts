@@ -1,17 +1,19 @@
-// The hash that names a verifying key.
+// Computes the hash that identifies a verifying key.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 
 /**
- * SHA-256, in hex, of the key's JSON with keys sorted and no white space. Provers announce it, contexts contain it, the
- * manifest of the keys lists it.
+ * Returns the hex SHA-256 of the key's canonical JSON. Provers advertise this hash, task contexts include it,
+ * and the key manifest lists it.
  */
 export function verifyingKeyHash(key: unknown): string {
   return bytesToHex(sha256(utf8ToBytes(canonicalJson(key))));
 }
 
-/** Fields that are undefined are left out, as JSON.stringify does. */
+/**
+ * Serializes a value with sorted keys and no whitespace. Like `JSON.stringify`, it omits undefined fields.
+ */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (typeof value !== "object" || value === null) return JSON.stringify(value);

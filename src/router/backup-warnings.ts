@@ -1,7 +1,10 @@
-/** Warnings about backups, from the cluster's reports and from the jobs of its hosts. */
+/**
+ * Builds backup warnings from the last backup that was reported to the cluster, and from each host's backup
+ * job.
+ */
 import type { Reported } from "./cluster-client/cluster-client.ts";
 
-/** The alert TroikaBackupMissing has the same limit. */
+/** How old a backup can be before we warn. This matches the TroikaBackupMissing alert. */
 const OVERDUE_MS = 26 * 3_600_000;
 const HELP = "see docs/backup.md#watch-the-job";
 
@@ -13,7 +16,10 @@ function overdue(ms: number, advice: string): string {
   return `the backup is overdue (${since}): ${advice}`;
 }
 
-/** A host's job counts only once it has also saved the server's settings, so its own record takes precedence. */
+/**
+ * Returns the time of the last successful backup. The hosts' job records take precedence over the cluster's,
+ * because a job isn't complete until it has also saved the server's settings.
+ */
 export function lastBackupAt(reported: readonly Reported[]): string | undefined {
   const reports = reported.flatMap(({ seen }) => (seen.ok ? seen.value : []));
   const jobs = reports.flatMap(({ last_backup_ms }) => last_backup_ms ?? []);

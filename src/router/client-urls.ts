@@ -1,4 +1,7 @@
-/** Says where each member serves clients. Each host reports its own addresses, so the log stores none. */
+/**
+ * Adds each member's client-facing URLs to the cluster view. Hosts report their own URLs, so they aren't
+ * stored in the log.
+ */
 import type { ClusterView } from "../api/members.ts";
 import type { Role } from "../config/tokens.ts";
 import type { Reported } from "./cluster-client/cluster-client.ts";
@@ -19,11 +22,11 @@ export function withClientUrls(
   return members.map((member) => {
     const { node_id, address } = member;
     if (address === null || !URL.canParse(address)) return member;
-    // While a member is being replaced, two have its name.
+    // Match the address too, because two replicas share a name while one is replacing the other.
     const report = reports.find(({ replica }) => replica.node_id === node_id && replica.address === address);
     const client_urls = report?.client_urls;
     if (client_urls === undefined) {
-      // The hosts of a cluster usually have the same port for clients.
+      // The host didn't report a URL, so guess one. A cluster's hosts usually serve clients on the same port.
       const { hostname } = new URL(address);
       return { ...member, client_url: Object.assign(new URL(own), { hostname }).origin };
     }

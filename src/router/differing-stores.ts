@@ -9,22 +9,36 @@ import type { Reported } from "./cluster-client/cluster-client.ts";
 import { isRecent } from "./recent.ts";
 import type { RequestContext } from "./route.ts";
 
-/** A check must see the store as it is now. */
+/**
+ * How long an explicit check may reuse a result. This is short, because it needs the store's current state.
+ */
 const CHECK_MS = 5_000;
-/** Dashboards and scrapers poll all day, but must show an outage within two minutes. */
+/**
+ * How long monitoring may reuse a result. Dashboards and scrapers poll constantly, but must show an outage
+ * within two minutes.
+ */
 const MONITOR_MS = 45_000;
-/** A bucket that hangs must not delay their responses, so after this time they receive the previous result. */
+/**
+ * How long monitoring waits for a test before using the previous result, so that a hung bucket doesn't delay
+ * the response.
+ */
 const PATIENCE_MS = 500;
-/** A test has finished after this time, unless the runtime has canceled it. */
+/** If a test hasn't finished after this long, we assume that the runtime canceled it. */
 const TEST_MS = 12_000;
-/** Pools need only know whether the stores differ. Changing a host's store takes a restart, which invalidates the result anyway. */
+/**
+ * How long pools may reuse a result. They only need to know whether the stores differ, and changing a host's
+ * store requires a restart, which invalidates the result anyway.
+ */
 const POOL_MS = 3_600_000;
 
 interface Stores {
   readonly refusals: readonly string[];
   /** Which hosts cannot use their bucket, and why. */
   readonly error: string | undefined;
-  /** A host is known to have another store, and not only to have trouble with the same one. */
+  /**
+   * True if some host definitely uses a different store, as opposed to having trouble reaching the shared
+   * one.
+   */
   readonly is_split: boolean;
 }
 
@@ -61,7 +75,10 @@ async function compare({ configuration, cluster }: Context, own: string, others:
   return { refusals, error, is_split: differences.length > 0 };
 }
 
-/** @param may_lag whether to return the previous result, if any, while a test is slow or already running */
+/**
+ * Returns the cached comparison, or runs a new one if it has expired.
+ * @param may_lag Whether to return the previous result, if any, while a test is slow or already running.
+ */
 async function cached(
   cache: Cache,
   context: Context,
@@ -106,7 +123,10 @@ export async function differingStores(
   return (await cached(comparisons, context, others, { valid_ms, may_lag })) ?? FINE;
 }
 
-/** Only a host with a bucket has a sample, once its first test has finished. */
+/**
+ * Renders the `troika_file_store_up` metric. It has a value only on a host that uses a bucket, once the first
+ * test has finished.
+ */
 export async function storeMetrics(context: Context): Promise<string> {
   const { hosts, file_store } = context.configuration;
   const node = file_store === undefined || "disk" in file_store ? undefined : hosts?.own;

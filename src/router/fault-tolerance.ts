@@ -1,15 +1,15 @@
 /**
- * How many more replicas may fail. A leader needs some seconds to notice that a replica has failed, and an idle one never does. So what
- * each replica answers counts as well.
+ * Computes how many more replica failures the cluster can tolerate. A leader takes a few seconds to notice a
+ * failure, and an idle leader never does, so we also check which replicas respond to the router.
  */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
 
-/** A follower that has heard nothing from the leader for this time is reported. */
+/** We report a follower that hasn't heard from the leader for this long. */
 const SILENT_MS = 5_000;
 
 export interface GroupView
   extends Pick<Overview, "asleep" | "voters" | "quorum" | "failures_tolerated_now" | "warnings"> {
-  /** The list has one entry for each member. */
+  /** One entry per member. */
   readonly replicas: readonly ReplicaOverview[];
   /** Number of replicas in the configuration of the deployment. */
   readonly configured: number;
@@ -19,7 +19,8 @@ export type FaultTolerance = Pick<Overview, "failures_tolerated_now" | "degraded
 
 export function faultToleranceOf(view: GroupView): FaultTolerance {
   const failures_tolerated_now = toleratedNow(view);
-  // The first hosts of a cluster that has grown are still configured for one replica.
+  // A single server isn't degraded. Check the voters too, because the original hosts of a cluster that has
+  // grown are still configured for one replica.
   const suffices = failures_tolerated_now !== 0 || (view.configured === 1 && (view.voters ?? 1) < 3);
   return { failures_tolerated_now, degraded: suffices ? undefined : weaknessOf(view) };
 }
@@ -28,7 +29,7 @@ function toleratedNow({ asleep, quorum, failures_tolerated_now, replicas }: Grou
   if (quorum === undefined) return undefined;
   const voters = replicas.filter((replica) => "role" in replica && replica.role !== "learner");
   const spare = voters.length - quorum;
-  // What the leader of an idle cluster knows is as old as the last request.
+  // Ignore an idle leader's figure, which hasn't been updated since the last request.
   if (asleep) return spare;
   return failures_tolerated_now === undefined ? undefined : Math.min(spare, failures_tolerated_now);
 }
@@ -39,7 +40,7 @@ const ABSENT: Readonly<Record<string, readonly [one: string, several: string]>> 
   "storage-lost": ["has lost its storage: replace it", "have lost their storage: replace them"],
 };
 
-/** Why no further replica may fail, and what to do about it. */
+/** Explains why the cluster can't tolerate another failure, and how to fix that. */
 function weaknessOf({ replicas, voters = replicas.length, configured, warnings }: GroupView): string {
   const absent = replicas.filter((replica) => !("role" in replica));
   if (absent.length > 0) {

@@ -1,4 +1,4 @@
-/** The file store that a request may use. */
+/** Selects the file store for a request, and checks that it is usable. */
 import { problem, type Result } from "../api/problem.ts";
 import { isOnOneHost } from "../config/file-store.ts";
 import { diskStore } from "../files/disk.ts";
@@ -7,12 +7,15 @@ import { type FileStore, StoreFull } from "../files/store.ts";
 import { sleep } from "../protocol/sleep.ts";
 import type { RequestContext } from "./route.ts";
 
-/** The overview must answer in time also if the disk hangs. */
+/** The timeout for checking free space, so that a hung disk doesn't delay the overview. */
 const ROOM_MS = 1_000;
 const NOT_ALONE =
   "a cluster with several hosts can't store files on one host's disk: set S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY on every host (docs/one-server.md#grow-to-three-hosts)";
 
-/** Says that the store has no room for one more part, which the replicas do not know. */
+/**
+ * Returns a message if the store doesn't have space for another part. The router has to check this, because
+ * the replicas don't know.
+ */
 export async function storeRefusals({
   configuration,
   cluster,
@@ -31,7 +34,10 @@ export function withRefusals<View extends { readonly refusals?: readonly string[
   return more.length === 0 ? view : { ...view, refusals: [...(view.refusals ?? []), ...more] };
 }
 
-/** `replica/membership/unshared-files.ts` says why an upload cannot race past the check of the members. */
+/**
+ * Returns the file store. A store that is local to this host is allowed only if the host is the cluster's
+ * sole member. `replica/membership/unshared-files.ts` explains why an upload can't race with that check.
+ */
 export async function storeOf({ configuration, cluster, role }: RequestContext): Promise<Result<FileStore>> {
   const { file_store: settings, hosts } = configuration;
   const store =

@@ -1,8 +1,11 @@
-/** Warnings about hosts that differ from each other, or from their own files. A host that does not report a value is left out. */
+/**
+ * Warns when hosts are configured differently from each other, or from their own settings files. Hosts that
+ * don't report a value are ignored.
+ */
 import type { ReplicaReport } from "../protocol/rpc.ts";
 import type { Reported } from "./cluster-client/cluster-client.ts";
 
-/** Returns the hosts that have each value, or nothing if all agree. */
+/** Groups the hosts by the value that they report. Returns undefined if they all agree. */
 function disagreement(
   reported: readonly Reported[],
   read: (report: ReplicaReport) => string | undefined,
@@ -15,14 +18,20 @@ function disagreement(
   return groups.size < 2 ? undefined : Array.from(groups, ([value, names]) => [value, names.join(" and ")]);
 }
 
-/** A token of the installer may be on one host or on all. Anything in between means that a change has missed a host. */
+/**
+ * Selects the installer tokens that are on more than one host. Each should be on either one host or all of
+ * them, and anything in between means that a change missed a host.
+ */
 function sharedInstallerTokens(reported: readonly Reported[]): (report: ReplicaReport) => string | undefined {
   const all = reported.flatMap(({ seen }) => (seen.ok && seen.value.installer_tokens) || []);
   const isShared = (digest: string): boolean => all.indexOf(digest) !== all.lastIndexOf(digest);
   return ({ installer_tokens }) => installer_tokens?.filter(isShared).sort().join();
 }
 
-/** No host can know which list is the newest, so the warning only groups the hosts that agree. */
+/**
+ * Warns if the hosts have different tokens. We can't tell which list is newest, so the warning just groups
+ * the hosts that agree.
+ */
 export function tokenWarnings(reported: readonly Reported[]): readonly string[] {
   const groups =
     disagreement(reported, (report) => report.shared_tokens_digest) ??

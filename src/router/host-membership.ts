@@ -1,12 +1,15 @@
 /**
- * Keeps a host that is not a member from acting for the cluster. Its keys and tokens outlive its membership, so two rules apply:
+ * Stops a host that isn't a member from acting on behalf of the cluster. Its keys and tokens outlive its
+ * membership, so we enforce two rules:
  *
- * - While its replica belongs to no cluster, the router rejects every request that needs a token.
- * - The router calls another host only if that host has recently listed this replica's incarnation as a member.
+ * - While the local replica belongs to no cluster, the router rejects every request that needs a token.
+ * - The router calls another host only if that host has recently listed the local replica's incarnation as a
+ *   member.
  *
- * The second rule covers a host that was replaced while it was off, and doesn't know yet. It leaves that host with its own replica, which
- * can answer stale reads, but commits nothing unless it is the sole voter. Each peer confirms only for itself, so an outdated peer opens
- * no way to the others. Hosts of every release answer the question, and it wakes no idle cluster.
+ * The second rule covers a host that was replaced while it was offline and doesn't know it yet. That host can
+ * reach only its own replica, which serves stale reads but can't commit unless it is the sole voter. Each
+ * peer confirms only for itself, so an outdated peer doesn't grant access to the others. Every release
+ * supports the membership query, and it doesn't wake an idle cluster.
  */
 import type { ClusterView } from "../api/members.ts";
 import { type Problem, problem } from "../api/problem.ts";
@@ -15,9 +18,12 @@ import { RemoteReplica } from "../protocol/remote-replica.ts";
 import type { Answer, Declined, ReplicaName, ReplicaStub, Unavailable } from "../protocol/rpc.ts";
 import { isRecent } from "./recent.ts";
 
-/** A confirmation expires, because a replica that has failed never learns of its removal, while its router keeps running. */
+/**
+ * How long a confirmation lasts. It has to expire, because a failed replica never learns of its removal, and
+ * its router keeps running.
+ */
 const CONFIRMED_MS = 30_000;
-/** From this age on, one call renews a confirmation while the others still rely on it. */
+/** Once a confirmation is this old, one call renews it while other calls continue to use it. */
 const RENEWAL_MS = 20_000;
 
 interface Confirmation {
@@ -26,7 +32,9 @@ interface Confirmation {
   isBeingRenewed?: true;
 }
 
-/** The incarnation that each peer has confirmed last, and when it was asked. All requests of the isolate share this. */
+/**
+ * The incarnation that each peer last confirmed, and when we asked. Shared by all requests in the isolate.
+ */
 const confirmations = new Map<ReplicaName, Confirmation>();
 
 async function observe<Result>(stub: ReplicaStub, what: string): Promise<Answer<Result> | Declined> {
@@ -39,16 +47,23 @@ export class HostMembership {
   readonly #own: ReplicaName;
   readonly #ownStub: () => ReplicaStub;
 
-  /** @param ownStub reaches the replica in this process, even if the cluster has given its name to another machine */
+  /**
+   * @param ownStub Returns the replica in this process, even if the cluster has since given its name to
+   *   another machine.
+   */
   constructor(own: ReplicaName, ownStub: () => ReplicaStub) {
     this.#own = own;
     this.#ownStub = ownStub;
   }
 
-  /** Returns why this host serves no clients, or undefined if its replica belongs to a cluster. */
+  /**
+   * Returns an error that explains why this host can't serve clients, or undefined if its replica belongs to
+   * a cluster.
+   */
   async absence(): Promise<Problem | undefined> {
     if (hostFounding.id !== undefined) return undefined;
-    // The call also makes a replica that has not started yet read its founding.
+    // If the replica hasn't started yet, this call also makes it load its cluster identity, so check again
+    // afterward.
     const answer = await observe(this.#ownStub(), "overview").catch(() => undefined);
     if (hostFounding.id !== undefined) return undefined;
     const { code, detail } =
@@ -73,7 +88,8 @@ export class HostMembership {
     }
     const askedAt = Date.now();
     const answer = await observe<ClusterView>(stub, "cluster");
-    // A replica that is stopped or in no cluster serves nothing, and operators must be able to see why.
+    // Allow calls to a replica that is stopped or belongs to no cluster. It won't serve any data, and
+    // operators need to see its error.
     if (answer.type !== "answer" || answer.result.members.length === 0) return undefined;
     if (answer.result.members.some((one) => one.node_id === this.#own && one.incarnation === incarnation)) {
       confirmations.set(peer, { incarnation, askedAt });

@@ -1,6 +1,6 @@
 /**
- * Metrics of the routers: requests and proof verifications. A deployment has many isolates, which come and go, so each hands its
- * counts to a replica. The sum over the replicas is that of all routers.
+ * Router metrics for HTTP requests and proof verification. A deployment has many short-lived isolates, so
+ * each one flushes its counts to a replica. Summing over the replicas gives the total for all routers.
  */
 
 import { sleep } from "../protocol/sleep.ts";
@@ -9,10 +9,13 @@ import { family, histograms, type Labels } from "../telemetry/prometheus.ts";
 import { type Series, Totals } from "../telemetry/totals.ts";
 import { isRecent } from "./recent.ts";
 
-/** The delay is well within the 30 s for which the platform lets a request go on after its response. */
+/**
+ * How long to buffer counts before flushing them. This is well within the 30 s that the platform lets a
+ * request run after responding.
+ */
 const REPORT_AFTER_MS = 10_000;
 
-/** Gives counts to a replica. Returns all that this one has, or undefined if it did not take them. */
+/** Sends counts to a replica. Returns that replica's new totals, or undefined if delivery failed. */
 type Deliver = (added: readonly Series[]) => Promise<readonly Series[] | undefined>;
 
 /** The counts since the last {@link collect}. They are kept separately, because counting a request must be cheap. */
@@ -31,9 +34,9 @@ function count(name: string, labels: Labels, duration_ms: number): void {
   known.times.observe(duration_ms);
 }
 
-/** `route` is the pattern of the path; `-` for paths without a route. */
+/** Records one request. `route` is the path pattern, or `-` if no route matched. */
 export function countRequest(given: string, route: string, status: number, duration_ms: number): void {
-  // A client can send any word as the method. This keeps the number of labels small.
+  // Clients can send any string as the method, so drop it for unmatched requests to bound label cardinality.
   const method = route === "-" ? "-" : given;
   count("durations", { method, route, status: String(status) }, duration_ms);
 }
@@ -42,7 +45,10 @@ export function countVerification(circuit: string, valid: boolean, duration_ms: 
   count("verifications", { circuit, valid: String(valid) }, duration_ms);
 }
 
-/** Scrapes are not reported, or each would make an idle group write a row. */
+/**
+ * Whether a route is a metrics scrape. We don't flush those counts, because every scrape would make an idle
+ * group write a row.
+ */
 function isScrape(route = ""): boolean {
   return route.endsWith("/metrics");
 }
@@ -68,8 +74,8 @@ async function report(deliver: Deliver): ReturnType<Deliver> {
 }
 
 /**
- * Schedules a report after a request to `route`. Returns the promise that the request must stay alive for, unless an
- * earlier request will report its count.
+ * Schedules a flush after a request to `route`. Returns a promise that the request must stay alive for, or
+ * undefined if no new flush is needed.
  */
 export function reportSoon(route: string, deliver: Deliver): Promise<unknown> | undefined {
   if (isRecent(scheduledAt, REPORT_AFTER_MS) || isScrape(route)) return undefined;
@@ -79,7 +85,7 @@ export function reportSoon(route: string, deliver: Deliver): Promise<unknown> | 
   );
 }
 
-/** One replica's share of the counts of all routers. */
+/** Flushes this isolate's counts to a replica, and renders that replica's share of the router metrics. */
 export async function reportedMetrics(deliver: Deliver): Promise<string> {
   return textOf(new Totals(await report(deliver)));
 }

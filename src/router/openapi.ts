@@ -1,4 +1,4 @@
-/** Makes the OpenAPI 3.1 document from the route table. zod writes the JSON Schemas. */
+/** Generates the OpenAPI 3.1 document from the route table, using zod for the JSON Schemas. */
 import * as z from "zod";
 import { problemSchema } from "../api/fields.ts";
 import { type ProblemCode, problemStatus, problemTitle } from "../api/problem.ts";
@@ -9,7 +9,7 @@ import { type Access, type ResponseDeclaration, type Route, responseHeaders, tag
 
 type Json = Record<string, unknown>;
 
-/** Statuses that have the header `Retry-After`. */
+/** The statuses whose responses include a `Retry-After` header. */
 const RETRY_STATUSES: ReadonlySet<number> = new Set([429, 503]);
 
 const PATH_PARAMETERS: Readonly<Record<string, Json>> = {
@@ -29,11 +29,13 @@ class Components {
       io,
       unrepresentable: "any",
       override: ({ jsonSchema }) => {
-        // Responses may gain fields. The pattern of a date only repeats its format.
+        // Allow additional properties, because responses may gain fields. Drop date patterns, which duplicate
+        // the format.
         if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
         if (jsonSchema.format === "date-time" || jsonSchema.type !== "string") delete jsonSchema.pattern;
         delete jsonSchema.id;
-        // zod requires the keys of a record without describing them, and generators then make no fields of them.
+        // zod marks a record's keys as required without listing them in `properties`, so code generators
+        // wouldn't create fields for them.
         const { required, properties, additionalProperties: value } = jsonSchema;
         if (required && !properties && value)
           jsonSchema.properties = Object.fromEntries(required.map((name) => [name, value]));
@@ -44,7 +46,10 @@ class Components {
     return withComponentRefs(root);
   }
 
-  /** A reference to a JSON body. One without an id gets the first free name, because generators make a type of each name. */
+  /**
+   * Returns a `$ref` to a body's schema. A schema without an ID gets the first available name in `names`, so
+   * that code generators create a named type for it.
+   */
   body(schema: z.ZodType, io: "input" | "output", names: readonly string[]): Json {
     const root = this.schema(schema, io);
     if (root.properties === undefined && root.anyOf === undefined && root.oneOf === undefined) return root;
@@ -69,7 +74,10 @@ function withComponentRefs(schema: Json): Json {
   return JSON.parse(text, (_, part) => withFormat(part)) as Json;
 }
 
-/** Without a format, generators choose types of 32 bits, which hold neither a file's size nor a log index. */
+/**
+ * Adds 64-bit formats to numeric types. Otherwise code generators use 32-bit types, which are too small for
+ * file sizes and log indexes.
+ */
 function withFormat(part: Json | null): Json | null {
   const types = [part?.type].flat();
   if (types.includes("number")) return { ...part, format: "double" };
@@ -251,14 +259,15 @@ reject \`null\`, and in the \`input\` of a registered circuit it is an ordinary 
 
 Times are RFC 3339 in UTC, durations are in milliseconds, and field elements are decimal strings.`;
 
-/** The path in the notation of OpenAPI, like `/tasks/{task_id}`. */
+/** Returns a route's path in OpenAPI notation, such as `/tasks/{task_id}`. */
 export function pathOf({ path }: Route): string {
   return path.replaceAll(/:(\w+)/g, "{$1}");
 }
 
 /**
- * OpenAPI takes two paths that differ only in the name of a parameter for one. Renaming a parameter would break clients that are
- * generated from the document, so the path of `submitTask` ends with a slash there, which the router ignores on every path.
+ * Returns a route's path for the OpenAPI document. OpenAPI treats paths that differ only in a parameter name
+ * as identical, and renaming a parameter would break generated clients. So we give `submitTask` a trailing
+ * slash, which the router ignores.
  */
 export function documentedPath(route: Route): string {
   return route.operationId === "submitTask" ? `${pathOf(route)}/` : pathOf(route);

@@ -1,4 +1,7 @@
-/** Combines what the replicas answer into the overview. A replica that does not answer is part of it, and never an error. */
+/**
+ * Builds the cluster overview from the replicas' reports. An unresponsive replica is shown as such, and never
+ * fails the request.
+ */
 import type { Overview, ReplicaOverview } from "../api/overview.ts";
 import { namesMismatch } from "../protocol/host-mismatch.ts";
 import type { ReplicaReport } from "../protocol/rpc.ts";
@@ -11,7 +14,10 @@ import { storeRefusals, withRefusals } from "./file-store.ts";
 import { settingWarnings, tokenWarnings } from "./host-differences.ts";
 import type { RequestContext } from "./route.ts";
 
-/** The timeout is long enough for an object that has to be loaded, far from the viewer. */
+/**
+ * How long to wait for each replica. This allows for a cold start of a Durable Object that is far from the
+ * viewer.
+ */
 export const ANSWER_MS = 2_000;
 /** Warn this long before a certificate expires. Certbot renews earlier, so a routine renewal causes no warning. */
 const CERTIFICATE_WARNING_MS = 14 * 86_400_000;
@@ -47,7 +53,10 @@ export async function readOverview({
   };
 }
 
-/** A prover gets the tasks of all tenants. It must see which of its circuits have tasks, because it may be unable to offer all at once. */
+/**
+ * Returns the per-circuit statistics that a prover may see. Provers serve all tenants, and need to know which
+ * of their circuits have tasks, because they may not be able to offer them all at once.
+ */
 function circuitsFor(
   caller: Caller | undefined,
   { circuits, circuits_omitted }: GroupFacts,
@@ -55,25 +64,31 @@ function circuitsFor(
   if (circuits === undefined) return {};
   const allowed = Object.entries(circuits)
     .filter(([name]) => mayUseCircuit(name, caller))
-    // The worker may be another token's, and its last error may be of another circuit.
+    // Hide the details, because the worker may belong to another token, and its last error may concern
+    // another circuit.
     .map(([name, one]) => [name, { ...one, repair: one.repair && { worker_id: "hidden" } }] as const);
-  // The busiest circuits are listed, so none with tasks is omitted if an idle one is listed.
+  // The list contains the busiest circuits, so if it includes an idle one, none of the omitted circuits has
+  // tasks.
   const hides_tasks =
     circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
   return { circuits: Object.fromEntries(allowed), circuits_omitted: hides_tasks ? 1 : undefined };
 }
 
-/** How many more replicas may fail, as `GET /api/v1/overview` says it too. */
+/**
+ * Computes how many more replica failures the cluster can tolerate, the same way as `GET /api/v1/overview`.
+ */
 export function toleranceOf(reported: readonly Reported[], configured: number): Partial<FaultTolerance> {
-  // Before an upgrade has reached all replicas, only the leader's own number is known.
+  // Until all replicas are upgraded, some can't send a report, so the caller has to use the leader's own
+  // figure.
   if (reported.some(({ seen }) => !seen.ok && seen.problem.code === "version-unknown")) return {};
   const { failures_tolerated_now, degraded } = groupOf(withOneLeader(reported), configured, false);
   return { failures_tolerated_now, degraded };
 }
 
 /**
- * A replica that led when the cluster became idle says that it leads until it hears of a newer leader, also after a restart. It is a
- * follower if another replica knows a leader of a later term.
+ * Demotes stale leaders in the reports. A replica that was the leader when the cluster became idle keeps
+ * claiming to be, even after a restart, until it hears otherwise. We show it as a follower if another replica
+ * knows of a leader in a later term.
  */
 function withOneLeader(reported: readonly Reported[]): readonly Reported[] {
   const terms = reported.map(({ seen }) =>
@@ -103,8 +118,9 @@ function replicaOf({ node_id, address, answered_ms, seen }: Reported): ReplicaOv
 type GroupFacts = Omit<Overview, "now" | "version" | "cluster_id" | "replicas" | "request_id">;
 
 /**
- * @param configured number of replicas in the configuration of the deployment
- * @param separate the caller may not see what includes tasks or workers of other tenants or circuits
+ * Derives the cluster-wide part of the overview from the most up-to-date report.
+ * @param configured The number of replicas that the deployment is configured for.
+ * @param separate Whether to hide data that covers the tasks or workers of other tenants or circuits.
  */
 function groupOf(reported: readonly Reported[], configured: number, separate: boolean): GroupFacts {
   const reports = reported.flatMap(({ seen }) => (seen.ok ? [seen.value] : []));
@@ -112,7 +128,7 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
   if (source === undefined) return { asleep: false, warnings: ["no replica is responding"] };
   const { leadership, replica, cluster } = source;
   const { quorum = 1 } = cluster;
-  // A replica that was restarted is idle too. Only a majority can say that the cluster is.
+  // A replica that has just restarted also reports being idle, so require a quorum to agree.
   const idle = reports.filter((report) => report.replica.asleep).length;
   const asleep = idle >= Math.min(quorum, reported.length);
   const { applied_at, leader_since, voters, failures_tolerated_now, workers, capacity, fleet } = cluster;
@@ -136,14 +152,17 @@ function groupOf(reported: readonly Reported[], configured: number, separate: bo
     asleep,
     ...(separate ? shared : cluster),
     warnings: [...cluster.warnings, ...hostWarnings(reported)],
-    // The view of one replica does not tell how many others answer.
+    // If we queried only one replica, we don't know how many others are up, so skip this calculation.
     ...(reported.length < (cluster.voters ?? 1)
       ? {}
       : faultToleranceOf({ ...cluster, asleep, configured, replicas: reported.map(replicaOf) })),
   };
 }
 
-/** Only the replica of a host knows its certificate, its tokens, its settings and its backup job. */
+/**
+ * Collects warnings about each host's certificates, tokens, settings and backup job, which only that host's
+ * replica can report.
+ */
 export function hostWarnings(reported: readonly Reported[]): readonly string[] {
   return [
     ...reported.flatMap(({ seen }) =>
@@ -157,7 +176,10 @@ export function hostWarnings(reported: readonly Reported[]): readonly string[] {
   ];
 }
 
-/** The longest round trip decides the profile. */
+/**
+ * Returns only the warning for the longest round trip, because that one determines which timing profile to
+ * use.
+ */
 function distanceWarnings(reported: readonly Reported[]): readonly string[] {
   return reported
     .flatMap(({ seen }) => (seen.ok ? (seen.value.distance ?? []) : []))
@@ -179,7 +201,9 @@ function certificateWarnings(reported: readonly Reported[]): readonly string[] {
   });
 }
 
-/** The leader of the highest term, then the replica that has applied the most log entries. */
+/**
+ * Sorts reports so that the leader with the highest term comes first, and then by most log entries applied.
+ */
 function bestFirst(a: ReplicaReport, b: ReplicaReport): number {
   const [leads_a, leads_b] = [a, b].map(({ leadership }) => (leadership.leads ? leadership.term : 0));
   return (leads_b ?? 0) - (leads_a ?? 0) || b.replica.applied - a.replica.applied;

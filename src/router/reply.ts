@@ -1,4 +1,4 @@
-/** Makes the successful responses of handlers. */
+/** Helpers that route handlers use to build successful responses. */
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import type { Reply } from "../api/problem.ts";
 import { writeExactJson } from "../proofs/exact-numbers.ts";
@@ -10,7 +10,7 @@ function jsonReply(status: number, body: string, headers: HeaderFields): Reply {
   return { status, body, headers: { ...headers, "content-type": "application/json" } };
 }
 
-/** JSON with the field `request_id`, and `warnings` if there are any. */
+/** Builds a JSON response, adding `request_id` and any `warnings` to the body. */
 export function json(
   { request_id, warnings }: Pick<RequestContext, "request_id" | "warnings">,
   status: number,
@@ -20,12 +20,12 @@ export function json(
   return jsonReply(status, writeExactJson({ ...body, ...warnings.field(body), request_id }), headers);
 }
 
-/** JSON without `request_id`. */
+/** Builds a JSON response without adding `request_id`. */
 export function jsonWithoutId(status: number, body: unknown, headers: HeaderFields = {}): Reply {
   return jsonReply(status, JSON.stringify(body), headers);
 }
 
-/** Adds `request_id` and `warnings` to the JSON text of an object with at least one field. */
+/** Like `json`, but for an object that is already serialized. It must have at least one field. */
 export function jsonText(
   { request_id, warnings }: Pick<RequestContext, "request_id" | "warnings">,
   text: string,
@@ -37,7 +37,7 @@ export function jsonText(
 
 export const NO_CONTENT: Reply = { status: 204, body: null, headers: {} };
 
-/** Passes on the stream of a replica, with only those headers that are meant for clients. */
+/** Forwards a replica's stream, keeping only the headers that are meant for clients. */
 export function forwardStream({ body, headers }: Response): Response {
   // Without this header, nginx holds events back until its buffer is full.
   const shown = new Headers({ "x-accel-buffering": "no" });

@@ -1,4 +1,9 @@
-/** The retention that the router writes into a command: the longer one of what its host runs with, and what its file names. */
+/**
+ * Chooses the retention settings that the router includes in a command.
+ *
+ * An operator may have edited variables.json without restarting the host yet. If the edited file would keep
+ * data longer than the running process does, we apply the longer retention right away.
+ */
 import type { Configuration } from "../config/configuration.ts";
 import { NOTHING_PENDING } from "../config/pending-settings.ts";
 

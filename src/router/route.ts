@@ -1,6 +1,6 @@
 /**
- * A route is one object: its declaration and its handler. The declaration is the only source of `GET /openapi.json`, of
- * docs/reference/api.md and of access control.
+ * A route combines a declaration with its handler. The declaration is the single source of truth for
+ * `GET /openapi.json`, docs/reference/api.md and access control.
  */
 import * as z from "zod";
 import { identifier, taskId } from "../api/fields.ts";
@@ -18,21 +18,28 @@ import { taskIdHint } from "./common-mistakes.ts";
 import { type JsonBody, readJson } from "./middleware/request-body.ts";
 import type { Warnings } from "./warnings.ts";
 
-/** `open` needs no token, `any` accepts a token of any role, `writer` of a submitter or prover. Operators may call every route. */
+/**
+ * Who may call a route. `open` needs no token, `any` accepts every role, and `writer` accepts submitters and
+ * provers. Operators may call every route.
+ */
 export type Access = "open" | "any" | "writer" | Exclude<Role, "viewer">;
 
 /**
- * What a route does for a token that is limited to circuits.
- * - `refused`: the router answers 403.
- * - `totals`: the same, and also for a separate tenant, because the answer covers all circuits and tenants. Viewers may still read the metrics.
- * - `path`: the router answers 403 unless the token has the circuit of the path parameter `circuit`.
- * - `filtered`: the handler or the replica leaves out or refuses what belongs to other circuits.
- * - `lease`: the secret lease id is enough, so that any pool can deliver a spooled result.
- * - `unaffected`: request and answer have nothing of a single circuit.
+ * How a route treats a token that is limited to certain circuits.
+ * - `refused`: the router responds with 403.
+ * - `totals`: like `refused`, but also rejects separate tenants, because the response covers all circuits and
+ *   tenants. Viewers may still read the metrics.
+ * - `path`: the router responds with 403 unless the token allows the circuit in the `circuit` path parameter.
+ * - `filtered`: the handler or the replica omits or rejects anything that belongs to other circuits.
+ * - `lease`: knowing the secret lease ID is enough, so that any pool can deliver a spooled result.
+ * - `unaffected`: neither the request nor the response concerns a specific circuit.
  */
 export type Limit = "refused" | "totals" | "path" | "filtered" | "lease" | "unaffected";
 
-/** A route that a limited token's role may call must state its {@link Limit}. Operators and backups cannot be limited. */
+/**
+ * Requires a {@link Limit} on every route that a limited token could call. Operator and backup tokens can't
+ * be limited.
+ */
 type Guard =
   | { readonly access: "open" | "backup" | "operator"; readonly limit?: never }
   | { readonly access: Access; readonly limit: Limit };
@@ -73,7 +80,7 @@ export const READ_PROBLEMS = [
   "replica-unreachable",
 ] as const satisfies readonly ProblemCode[];
 
-/** Problems that can prevent a write. After all of them except the last, the write has had no effect. */
+/** Problems that a write can fail with. All except the last guarantee that the write had no effect. */
 export const WRITE_PROBLEMS = [
   ...READ_PROBLEMS,
   "import-in-progress",
@@ -83,35 +90,41 @@ export const WRITE_PROBLEMS = [
 
 export interface ResponseDeclaration {
   readonly description: string;
-  /** Absent: the response has no body. Fields that a schema does not name may be added at any time. */
+  /**
+   * The body's schema. Omit it if the response has no body. Responses may gain fields beyond the schema at
+   * any time.
+   */
   readonly body?: z.ZodType;
-  /** `application/json` by default. */
+  /** The content type. Defaults to `application/json`. */
   readonly type?: string;
   readonly headers?: readonly (keyof typeof responseHeaders)[];
 }
 
 interface Declaration {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** `:name` is a path parameter. */
+  /** The path pattern, in which `:name` marks a parameter. */
   readonly path: string;
-  /** Requests are logged with every `REQUEST_LOG`. So are all deletions, and the routes of operators and backups. */
+  /**
+   * Always log requests to this route, regardless of `REQUEST_LOG`. DELETE, operator and backup routes are
+   * audited automatically.
+   */
   readonly audited?: true;
-  /** Unique, in camel case. Generated clients use it as the name of the method. */
+  /** A unique camelCase name, which generated clients use as the method name. */
   readonly operationId: string;
   readonly tag: keyof typeof tags;
-  /** One phrase, without a full stop. */
+  /** A short phrase that describes the route, without a trailing period. */
   readonly summary: string;
-  /** Markdown: what the schemas cannot express. */
+  /** Markdown documentation for anything that the schemas can't express. */
   readonly description?: string;
   readonly query?: z.ZodObject;
   /** Descriptions of the optional headers that the handler reads, by name. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: z.ZodType;
-  /** This value stands in for an empty body. Without it, an empty body is an error. */
+  /** The value to use for an empty body. If omitted, an empty body is an error. */
   readonly bodyDefault?: object;
-  /** The schema for the documentation, if the handler reads or validates the body by itself. */
+  /** A body schema used only for documentation, for handlers that read or validate the body themselves. */
   readonly documentedBody?: z.ZodType;
-  /** `application/json` by default. */
+  /** The request's content type. Defaults to `application/json`. */
   readonly bodyType?: string;
   readonly acceptsIdempotencyKey?: true;
   /** Successful responses by status. */
@@ -122,7 +135,10 @@ interface Declaration {
   readonly worksWhileStopped?: true;
 }
 
-/** The texts of the web pages. Only the entry point of the bundle can import them. */
+/**
+ * The static assets for the web pages. They are passed in, because only the bundle's entry point can import
+ * them.
+ */
 export interface Pages {
   /** The script of the page at `/docs`. */
   readonly viewer: string;
@@ -135,24 +151,24 @@ export interface RequestContext {
   readonly request_id: string;
   readonly configuration: Configuration;
   readonly cluster: Cluster;
-  /** The replica of a request to `/replicas/{id}/…`. */
+  /** The replica in the URL, for requests under `/replicas/{id}`. */
   readonly replica: ReplicaName | undefined;
   /** Decoded path parameters, not validated. */
   readonly params: Readonly<Record<string, string>>;
-  /** Query parameters, not validated. If one is repeated, the last value counts. */
+  /** Unvalidated query parameters. If one is repeated, the last value wins. */
   readonly query: Readonly<Record<string, string>>;
-  /** Name of the token; `-` without a token. */
+  /** The token's name, or `-` if there is no token. */
   readonly token: string;
-  /** Undefined if no tokens are configured, and on routes that need no token. */
+  /** The token's role. Undefined if no tokens are configured, or if the route doesn't need one. */
   readonly role: Role | undefined;
   /** Owner of the records that this request creates; undefined if no tokens are configured. */
   readonly caller: Caller | undefined;
   readonly guard: TokenGuard;
   readonly pages: Pages;
   readonly retired: RetiredObjects;
-  /** What is added here appears in the answer. */
+  /** Collects warnings to include in the response. */
   readonly warnings: Warnings;
-  /** Fields for the log line of an audited request, if its path does not say what it changes. */
+  /** Extra fields for the audit log. Handlers add them when the path alone doesn't show what was changed. */
   readonly logged: Record<string, string | number | boolean | undefined>;
 }
 
@@ -169,7 +185,7 @@ type ParameterNames<Path extends string> = Path extends `${string}:${infer Name}
     ? Name
     : never;
 
-/** The validated parts of a request, as the declaration of the route types them. */
+/** The validated parts of a request, typed according to the route's declaration. */
 interface Input<Path extends string, Query extends z.ZodObject, Body extends z.ZodType> {
   readonly params: Readonly<Record<ParameterNames<Path>, string>>;
   readonly query: z.output<Query>;
@@ -183,11 +199,11 @@ interface RouteOptions<Path extends string, Query extends z.ZodObject, Body exte
   readonly path: Path;
   readonly query?: Query;
   readonly body?: Body;
-  /** 256 KiB by default. */
+  /** The size limit for the body. Defaults to 256 KiB. */
   readonly bodyBytesMax?: number;
-  /** `null` in the body is an error. Elsewhere it means absent. */
+  /** Reject `null` values in the body. By default, they are treated as absent. */
   readonly refusesNull?: true;
-  /** An invalid value in one of these fields of the body causes a warning and not a refusal. */
+  /** Body fields in which an invalid value is repaired with a warning, instead of failing the request. */
   readonly repairs?: Repairs;
   readonly handle: (
     context: RequestContext,
@@ -195,7 +211,10 @@ interface RouteOptions<Path extends string, Query extends z.ZodObject, Body exte
   ) => Promise<HandlerResult> | HandlerResult;
 }
 
-/** Path parameters that are validated before the handler runs. Handlers check the others, with problems of their own. */
+/**
+ * Path parameters that are validated before the handler runs. Handlers validate the others, and return their
+ * own errors.
+ */
 const pathSchemas: Readonly<Record<string, z.ZodType<string>>> = {
   task_id: taskId,
   worker_id: identifier,
@@ -249,7 +268,7 @@ async function validateRequest<Path extends string, Query extends z.ZodObject, B
   return { ok: true, value: input as Input<Path, Query, Body> };
 }
 
-/** Makes a route whose handler runs only if path parameters, query and body are valid. */
+/** Creates a route whose handler runs only if the path parameters, query and body are valid. */
 export function createRoute<
   const Path extends string,
   Query extends z.ZodObject = never,

@@ -1,6 +1,7 @@
 /**
- * The stateless Worker: rate limits, routing, authentication, and the headers and log line of every response. Every route
- * exists twice: at the root, and under `/replicas/{id}` for a single replica.
+ * The stateless Worker's request handler. It applies rate limits, routes and authenticates each request, adds
+ * the common response headers, and logs the result. Every route is available both at the root and under
+ * `/replicas/{id}`, which targets a single replica.
  */
 
 import { Router } from "itty-router";
@@ -37,7 +38,10 @@ function sortKey({ path }: Route): string {
   return path.replaceAll(":", "~");
 }
 
-/** itty-router compiles the patterns. Its `fetch` would parse the URL again for each request, which is slow. */
+/**
+ * We use itty-router only to compile the patterns. Its `fetch` would parse each request's URL a second time,
+ * which is slow.
+ */
 const patterns = Router();
 for (const { method, path } of ordered) patterns[method.toLowerCase()]?.(path, () => undefined);
 const table = patterns.routes.map(([method, pattern], at) => ({
@@ -69,7 +73,7 @@ function adviceForMethod(method: string, path: string): string {
   return meant === undefined ? "" : `; did you mean ${meant}?`;
 }
 
-/** 405 if the path has routes for other methods, and 404 otherwise. */
+/** Builds the error for an unmatched request: 405 if the path supports other methods, and 404 otherwise. */
 function noRoute(given: string, pathname: string, path: string): Problem {
   const methods = new Set(table.flatMap(({ method, pattern }) => (pattern.test(path) ? [method] : [])));
   if (methods.size === 0) {
@@ -97,7 +101,10 @@ function requestId(request: Request): string {
 
 const LOGGED_PATH_MAX = 300;
 
-/** A lease id is secret, so the log has only its first part: the task id and the number of the lease. */
+/**
+ * Redacts a path for logging. Lease IDs are secret, so we keep only their prefix: the task ID and the lease
+ * number.
+ */
 function loggedPath(path: string): string {
   return path.replace(/(\/leases\/[^/.%]*(?:\.\d+)?)[^/]*/, "$1").slice(0, LOGGED_PATH_MAX);
 }
@@ -114,12 +121,12 @@ function decodeParams(params: Match["params"]): Readonly<Record<string, string>>
 
 export interface RouterOptions {
   readonly env: Record<string, unknown>;
-  /** Called once per request. */
+  /** Creates the transport to the replicas. Called once per request. */
   readonly transport: (configuration: Configuration) => Transport;
   readonly membership?: (configuration: Configuration) => HostMembership | undefined;
   readonly pages: Pages;
   readonly retired?: (configuration: Configuration) => RetiredObjects;
-  /** Keeps the invocation alive until the promise settles, also if its client has gone. */
+  /** Keeps the invocation alive until the promise settles, even if the client has disconnected. */
   readonly waitUntil?: (promise: Promise<unknown>) => void;
 }
 
@@ -127,20 +134,26 @@ interface Dispatched {
   readonly result: HandlerResult;
   /** The path pattern, for the metrics; `-` if no route matches. */
   readonly route: string;
-  /** Name of the token; `-` without a valid token. */
+  /** The token's name, or `-` if there is no valid token. */
   readonly token: string;
-  /** Present if the request must be logged with every `REQUEST_LOG`. */
+  /** The audit log fields. If present, the request is logged regardless of `REQUEST_LOG`. */
   readonly audit?: RequestContext["logged"] | undefined;
 }
 
-/** These routes need no token, but load balancers choose hosts by them. */
+/**
+ * These routes need no token, but still check the host's membership, because load balancers use them to
+ * choose hosts.
+ */
 const READINESS: readonly string[] = ["/readyz", "/ready"];
 
 function isAudited({ audited, method, access }: Route): boolean {
   return audited === true || method === "DELETE" || access === "operator" || access === "backup";
 }
 
-/** @param logged settles when the request has its log line */
+/**
+ * Routes, authenticates and handles a request.
+ * @param logged Resolves once the request has been logged.
+ */
 async function dispatch(
   request: Request,
   url: URL,
@@ -184,7 +197,7 @@ async function dispatch(
     client: request.signal,
     ...(options.waitUntil === undefined ? {} : { waitUntil: options.waitUntil }),
   });
-  // The check of the token needs the addresses of the other hosts too.
+  // Refresh the hosts' addresses first, because checking the token may need them.
   cluster.refresh();
   const authenticated = isOpen
     ? ({ ok: true, value: WITHOUT_TOKEN } as const)
@@ -225,7 +238,7 @@ async function dispatch(
     logged: { audit: route.operationId },
   };
   const audit = isAudited(route) ? context.logged : undefined;
-  // A client that disconnects must not end the invocation between a change and its log line.
+  // Stay alive until the audit log is written, even if the client disconnects after the change is made.
   if (audit !== undefined) options.waitUntil?.(logged);
   let result: HandlerResult;
   try {
@@ -234,7 +247,8 @@ async function dispatch(
   } catch (error) {
     result = unexpected(error, request_id);
   }
-  // A stopped replica must refuse every request under its own path, even if the router could answer without it.
+  // Every request under a stopped replica's path must fail, even if the router could serve it without that
+  // replica.
   if (replica !== undefined && route.worksWhileStopped !== true && !cluster.ownAsked) {
     const alive = await cluster.observe(replica, "leadership");
     if (!alive.ok) result = alive.problem;
@@ -252,7 +266,10 @@ function unexpected(error: unknown, request_id: string): Problem {
   );
 }
 
-/** Returns undefined if the configuration is invalid. Then `dispatch` returns the problem. */
+/**
+ * Parses the configuration. Returns undefined if it is invalid, and leaves it to `dispatch` to report the
+ * error.
+ */
 function validConfiguration({ env }: RouterOptions): Configuration | undefined {
   try {
     return parseConfiguration(env);
@@ -282,7 +299,7 @@ function reportCounts(
   if (reported !== undefined) options.waitUntil(reported);
 }
 
-/** Answers one request. Never rejects. */
+/** Handles one HTTP request. The returned promise never rejects. */
 export async function route(request: Request, options: RouterOptions): Promise<Response> {
   const started = Date.now();
   const request_id = requestId(request);

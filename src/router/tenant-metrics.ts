@@ -1,9 +1,15 @@
-/** The metrics as a viewer sees them with `TENANTS=separate`. The router edits the text, because replicas of older releases would not. */
+/**
+ * Redacts the metrics for a viewer when `TENANTS=separate`. The router does this, because replicas that run
+ * an older release wouldn't.
+ */
 
-/** Worker IDs contain the names of tokens. No other label depends on a tenant: the rest name circuits, replicas, routes and settings. */
+/**
+ * Matches per-worker series, whose IDs reveal token names. All other labels identify circuits, replicas,
+ * routes or settings, and aren't tenant-specific.
+ */
 const BY_WORKER = /^(\w+)\{worker=".*"\} (\S+)\n/gm;
 
-/** Replaces the series of each metric that has one for every worker by their sum. */
+/** Replaces each metric's per-worker series with a single total. */
 export function withoutWorkerIds(text: string): string {
   const sums = new Map<string, number>();
   for (const [, name = "", value] of text.matchAll(BY_WORKER))

@@ -11,12 +11,12 @@ import type { RequestContext } from "./route.ts";
 
 export interface VariableSecret {
   readonly secret: TokenSecret;
-  /** The hosts that have it. Empty on Cloudflare, where all routers share the variable. */
+  /** The hosts that have this secret. Empty on Cloudflare, where all routers share one `TROIKA_TOKENS`. */
   readonly hosts: readonly ReplicaName[];
 }
 
 export interface VariableTokens {
-  /** The secrets of this router's own variable. */
+  /** The secrets in this router's own `TROIKA_TOKENS`. */
   readonly own: readonly TokenSecret[];
   readonly all: readonly VariableSecret[];
   /** The hosts whose secrets are in `all`. Empty on Cloudflare. */
@@ -25,7 +25,7 @@ export interface VariableTokens {
   readonly unchecked: readonly UncheckedHost[];
 }
 
-/** The reason why a host that is serving could not be checked. */
+/** The reason that we give for a host that is up, but too old to report its tokens. */
 export const OLDER_RELEASE = "it runs a release before 0.9.0";
 
 type Asked = readonly [host: ReplicaName, Result<readonly TokenSecret[]>];
@@ -34,14 +34,18 @@ function merged(answers: readonly Asked[]): readonly VariableSecret[] {
   const entries = answers.flatMap(([host, seen]) =>
     seen.ok ? seen.value.map((secret) => ({ host, secret })) : [],
   );
-  // One secret can have other rights or another expiry on each host. It then appears once for each.
+  // A secret can have different permissions or expiry times on different hosts. Each variant gets its own
+  // entry.
   return Array.from(Map.groupBy(entries, ({ secret }) => JSON.stringify(secret)).values(), (equal) => ({
     secret: equal[0]?.secret as TokenSecret,
     hosts: [...new Set(equal.map(({ host }) => host))].sort(),
   }));
 }
 
-/** The router asks one machine for each name that it knows, which may not be all members. */
+/**
+ * Lists the members that we may have missed. We query one machine per known name, but our list of names may
+ * be outdated, and two machines share a name during a replacement.
+ */
 function unasked(view: Result<ClusterView> | undefined): readonly UncheckedHost[] {
   if (!view?.ok) return [{ host: "the other hosts", reason: "no quorum has confirmed the list of members" }];
   return view.value.members
@@ -55,7 +59,8 @@ export async function collectVariableTokens({
   cluster,
 }: RequestContext): Promise<Result<VariableTokens>> {
   const own = (await variableTokens(configuration))?.map(secretOf);
-  // A cluster without the variable ignores its table, so a token that it stored would protect nothing.
+  // Without `TROIKA_TOKENS`, the cluster ignores its token table, so storing a token wouldn't protect
+  // anything.
   if (own === undefined) {
     const detail =
       "this cluster runs without tokens, and serves only its own machine; to enable tokens, put the first operator token in TROIKA_TOKENS";
@@ -65,7 +70,8 @@ export async function collectVariableTokens({
     const all = own.map((secret) => ({ secret, hosts: [] }));
     return { ok: true, value: { own, all, checked: [], unchecked: [] } };
   }
-  // A router on Cloudflare has no name. It gets here while the replicas move to hosts.
+  // A router on Cloudflare has no host name. It reaches this point while the replicas are being migrated to
+  // hosts.
   const here = configuration.hosts.own ?? "Cloudflare";
   const asked = new Map<ReplicaName, Promise<Asked>>();
   function askMembers(): void {
@@ -75,7 +81,8 @@ export async function collectVariableTokens({
         cluster.observe(host, "variable").then((seen) => [host, seen]),
       );
   }
-  // The known members are asked first, so that a silent one delays the request only once. The probe may then find further ones.
+  // Query the known members in parallel with the probe, so that an unresponsive one costs only one timeout.
+  // Then query any others that the probe found.
   askMembers();
   const found = await cluster.leadership();
   askMembers();

@@ -1,6 +1,6 @@
 /**
- * The `warnings` of an answer. Unknown fields are accepted and named there, because programs may send them. They are refused only where
- * ignoring them would give a wrong result.
+ * Collects the `warnings` for a response. Clients may send fields that we don't know, so we accept them with
+ * a warning. We reject them only if ignoring them would produce a wrong result.
  */
 import * as z from "zod";
 import type { FieldError, Problem } from "../api/problem.ts";
@@ -14,12 +14,15 @@ const NAME_LENGTH_MAX = 64;
 /** The number of unknown fields is limited, because each is compared with the known names, which takes time. */
 const UNKNOWN_FIELDS_MAX = 20_000;
 
-/** Fields that prevent harm. A request in which one is misspelt would do that harm. */
+/**
+ * Fields that act as safety checks. We reject misspellings of them, because ignoring one would silently
+ * disable the check.
+ */
 const SAFEGUARDS: readonly string[] = ["dry_run", "expected_count", "expect"];
 const WORDS_FOR_EXPECT =
   /^(except|expect(ation|(ed)?(public)?(output|value|signal|input|journal|result))s?)$/;
 
-/** Optional fields that say what is proved. Without one, the task would be another. */
+/** Optional fields that determine what is proved. Ignoring a misspelled one would create a different task. */
 const CONTENTS: readonly string[] = [...optionsWith("decides_result"), "leaf_index"];
 const WORDS_FOR_FILES = /^inputfiles?$/;
 const WORDS_FOR_AFTER = /^(parents|dependson|dependencies)$/;
@@ -30,8 +33,8 @@ type Schema = z.core.$ZodType;
 const objectSchemas = new WeakMap<Schema, z.ZodObject | null>();
 
 /**
- * Returns null if the schema is not that of an object. The result is cached, because zod's `instanceof` is slow, and a
- * batch asks for each item.
+ * Unwraps a schema, and returns null if it isn't an object schema. We cache the result, because zod's
+ * `instanceof` is slow and a batch needs it for every item.
  */
 function objectOf(schema: Schema): z.ZodObject | null {
   let object = objectSchemas.get(schema);
@@ -49,25 +52,28 @@ function safeguardLike(name: string, objects: readonly z.ZodObject[]): string | 
   return nearMiss(WORDS_FOR_EXPECT.test(lettersOf(name)) ? "expect" : name, safeguards);
 }
 
-/** Go writes null or `{}` for a map that has nothing. */
+/** Whether a value is missing or empty. Go serializes an empty map as null or `{}`. */
 function isUnset(value: unknown): boolean {
   return value === undefined || (typeof value === "object" && Object.keys(value ?? {}).length === 0);
 }
 
 /**
- * Returns the content field that `name` probably means. Returns undefined if nothing is lost: the value equals the default, or the
- * name only resembles a field that the object has too, as `input_id` does.
+ * Returns the field in `CONTENTS` that `name` is probably a misspelling of. Returns undefined if ignoring it
+ * is harmless, either because its value is the default, or because the similar field is also present, as with
+ * `input_id` next to `input`.
  */
 function contentLike(name: string, fields: object, objects: readonly z.ZodObject[]): string | undefined {
   const given = fields as Readonly<Record<string, unknown>>;
   const has = (field: string): boolean => objects.some(({ shape }) => field in shape);
-  // Only registered circuits take files, and only they have `expect`. Every task has `after`, and refuses an envelope or takes it.
+  // Work out which fields apply here. Only registered circuits accept `files`, and we recognize their schemas
+  // by `expect`. `sealed` matters for every task, even if only to reject it, and we recognize task schemas by
+  // `after`.
   const taken = CONTENTS.filter((field) => has({ files: "expect", sealed: "after" }[field] ?? field));
   const letters = lettersOf(name);
   const means_after = has("expect") && WORDS_FOR_AFTER.test(letters);
   const resembled = means_after ? "after" : nearMiss(WORDS_FOR_FILES.test(letters) ? "files" : name, taken);
-  // With files or parents a task needs no input. A field that resembles no option is then probably its input.
-  // Too many words resemble `name`, such as `names` and `game`.
+  // A task with files or parents is valid without `input`, so a field that resembles no option is probably a
+  // misplaced input. Resembling `name` doesn't count, because too many words do, such as `names` and `game`.
   const is_stray = has("expect") && (nearMiss(name, namesOf(objects)) ?? "name") === "name";
   const meant = resembled ?? (is_stray ? "input" : undefined);
   if (meant === undefined || isUnset(given[name]) || (meant === "leaf_index" && given[name] === 0))
@@ -76,7 +82,7 @@ function contentLike(name: string, fields: object, objects: readonly z.ZodObject
   return isAbsent || letters === lettersOf(meant) ? meant : undefined;
 }
 
-/** Returns the content field that stands beside the items of a batch, where it would apply to none of them. */
+/** Detects a content field at the top level of a batch, where it wouldn't apply to any of the items. */
 function contentBesideItems(
   name: string,
   fields: object,
@@ -96,12 +102,12 @@ export class Warnings {
   #unknownFields = 0;
   #strict = false;
 
-  /** From now on, every unknown field of the body is a problem. */
+  /** Switches to strict mode, in which every unknown body field is an error. */
   refuseUnknownFields(): void {
     this.#strict = true;
   }
 
-  /** Notes a field that is ignored. Returns a problem if unknown fields are refused. */
+  /** Warns that a field was ignored. In strict mode, returns a problem instead. */
   ignore(error: FieldError): Problem | undefined {
     if (this.#strict) return invalid([error]);
     this.add(`${error.detail}, and was ignored`);
@@ -112,20 +118,26 @@ export class Warnings {
     return this.#texts.length > WARNINGS_MAX;
   }
 
-  /** `text` must quote no values: they may be secret. */
+  /** Adds a warning. `text` must not include input values, which may be private. */
   add(text: string): void {
     if (this.#full || this.#texts.includes(text)) return;
     this.#texts.push(this.#texts.length < WARNINGS_MAX ? text : "there are more warnings");
   }
 
-  /** The field for an answer, after the warnings that its resource has. Empty if the request caused none. */
+  /**
+   * Returns the response's `warnings` field, with the resource's own warnings first. Returns an empty object
+   * if the request caused no warnings.
+   */
   field({ warnings = [] }: { readonly warnings?: readonly string[] } = {}): {
     readonly warnings?: readonly string[];
   } {
     return this.#texts.length === 0 ? {} : { warnings: [...warnings, ...this.#texts] };
   }
 
-  /** Notes unknown query parameters. Returns a problem for a safeguard that belongs in the `body`. */
+  /**
+   * Warns about unknown query parameters. Returns a problem if one is a safety check that belongs in the
+   * body.
+   */
   checkQuery(query: object, schema: z.ZodObject | undefined, body: Schema | undefined): Problem | undefined {
     for (const name of Object.keys(query)) {
       if (schema !== undefined && Object.hasOwn(schema.shape, name)) continue;
@@ -143,8 +155,9 @@ export class Warnings {
   }
 
   /**
-   * Notes the fields of `value` that none of the schemas has. Returns a problem for a misspelt safeguard or content, and for any unknown field of
-   * a strict object. `path` is the place of `value` in the body.
+   * Warns about fields in `value` that aren't in any of the schemas. Returns a problem for a misspelled
+   * safety or content field, and for any unknown field in a strict object. `path` is the location of `value`
+   * in the body.
    */
   checkFields(value: unknown, schemas: readonly Schema[], path: Path = []): Problem | undefined {
     if (typeof value !== "object" || value === null) return undefined;

@@ -1,5 +1,6 @@
-// The credential circuit: "this issuer signed a credential whose value is at least the threshold, and its holder had this
-// proved". Holder, value and signature stay secret; the nullifier is one for each holder and scope.
+// The credential circuit proves that the holder has a credential, signed by the given issuer, whose value is
+// at least the threshold. The holder, value and signature stay private. Each holder has exactly one nullifier
+// per scope.
 
 import { poseidon4 } from "poseidon-lite/poseidon4";
 import * as z from "zod";

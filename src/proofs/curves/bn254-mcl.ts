@@ -1,12 +1,13 @@
-// BN254 on the WebAssembly of mcl, through its C interface (`mcl/bn.h`). The package's own loader compiles at run time, which
-// workerd forbids. A point is a copy of mcl's struct, so nothing stays in its memory and no key has to be freed.
+// Implements BN254 with mcl's WebAssembly build, calling its C interface (`mcl/bn.h`) directly. We can't use
+// the package's loader, because it compiles the module at run time, which workerd forbids. Points are copies
+// of mcl's structs, so nothing stays in WebAssembly memory and keys never need to be freed.
 
 import { bn254 } from "./bn254.ts";
 import type { Curve, Fp2, G1, G2 } from "./curve.ts";
 
-/** Ethereum's curve. What mcl calls BN254 is another one. */
+/** mcl's ID for the curve that Ethereum uses. The curve that mcl calls BN254 is a different one. */
 const BN_SNARK1 = 4;
-/** Words of 64 bits in Fr and Fp, as the package was compiled. */
+/** The sizes of Fr (4) and Fp (6) in 64-bit words. They must match how the package was compiled. */
 const UNIT_SIZES = 46;
 const PAGES = 32;
 const FR_BYTES = 32;
@@ -14,12 +15,15 @@ const FP_BYTES = 48;
 const G1_BYTES = 3 * FP_BYTES;
 const G2_BYTES = 6 * FP_BYTES;
 const GT_BYTES = 12 * FP_BYTES;
-/** The scratch memory holds the arguments of one operation, at most a sum of some 1,000 terms. */
+/**
+ * The size of the scratch memory, which holds one operation's arguments. The largest operation is a sum of
+ * about 1,000 terms.
+ */
 const SCRATCH_BYTES = 256 * 1_024;
 
-/** The bits of the curve's parameter x after the first. */
+/** The binary digits of the curve parameter x, without the leading 1. */
 const X_BITS = 4965661367192848881n.toString(2).slice(1);
-/** (9 + u)^((p - 1) / 3) and (9 + u)^((p - 1) / 2) */
+/** The factors by which `psi` scales X and Y: (9 + u)^((p - 1) / 3) and (9 + u)^((p - 1) / 2). */
 const PSI: readonly Fp2[] = [
   [
     0x2fb347984f7911f74c0bec3cf559b143b78cc310c2c3330c99e39557176f553dn,
@@ -52,7 +56,7 @@ const { WebAssembly: wasm } = globalThis as unknown as {
 type Point1 = Uint8Array & G1;
 type Point2 = Uint8Array & G2;
 
-/** @param module compiled from the bytes in the package mcl-wasm */
+/** Creates a BN254 implementation from the compiled WebAssembly module of the mcl-wasm package. */
 export function bn254OnMcl(module: object): Curve {
   const memory = new wasm.Memory({ initial: PAGES });
   const mcl = new wasm.Instance(module, { env: { memory } }).exports;
@@ -73,7 +77,7 @@ export function bn254OnMcl(module: object): Curve {
     return scratch + used - bytes;
   }
 
-  /** Each operation has all of the scratch memory. */
+  /** Wraps an operation so that it starts with all of the scratch memory free. */
   const operation =
     <Given extends unknown[], Result>(run: (...given: Given) => Result) =>
     (...given: Given): Result => {
@@ -109,7 +113,7 @@ export function bn254OnMcl(module: object): Curve {
   }
 
   function readCoordinate(address: number): bigint {
-    // mcl leaves out the zeros at the end.
+    // mcl omits trailing zero bytes, so read only the length that it returns.
     const length = mcl.mclBnFp_getLittleEndian(digits, FR_BYTES, address);
     return read(digits, length).reduceRight((number, byte) => (number << 8n) | BigInt(byte), 0n);
   }
@@ -121,14 +125,17 @@ export function bn254OnMcl(module: object): Curve {
       mcl.mclBnFp2_mul(point + offset, point + offset, factors + offset);
   }
 
-  /** (x + 1)·P + psi(x·P) + psi²(x·P) = 2·psi³(x·P) holds exactly in G2, and costs a quarter of a multiplication by its order. */
+  /**
+   * Checks subgroup membership. The equation (x + 1)·P + psi(x·P) + psi²(x·P) = 2·psi³(x·P) holds if and only
+   * if P is in G2, and testing it costs a quarter as much as multiplying by the group order.
+   */
   function inG2(point: G2): boolean {
     const [sum, multiple, factors] = [
       write(point as Point2),
       write(point as Point2),
       writeNumbers("Fp", PSI.flat()),
     ];
-    // mcl's own multiplication assumes that the point is in the subgroup.
+    // Use double-and-add, because mcl's multiplication assumes that the point is already in the subgroup.
     for (const bit of X_BITS) {
       mcl.mclBnG2_dbl(multiple, multiple);
       if (bit === "1") mcl.mclBnG2_add(multiple, multiple, sum);
@@ -143,7 +150,7 @@ export function bn254OnMcl(module: object): Curve {
 
   return {
     ...bn254,
-    // Together with the three pairs of the key, these are 32 pairs, twice the number that mcl takes at once.
+    // 29 proofs plus the key's three pairings make 32, which is exactly two of mcl's internal batches.
     proofsPerStep: 29,
     g1: operation((x, y) => {
       const point = writeNumbers("Fp", [x, y, 1n]);
@@ -153,7 +160,7 @@ export function bn254OnMcl(module: object): Curve {
       const point = writeNumbers("Fp", [...x, ...y, 1n, 0n]);
       return mcl.mclBnG2_isValid(point) === 1 ? (read(point, G2_BYTES) as Point2) : undefined;
     }),
-    // The order of the curve is prime.
+    // The curve has prime order, so every point on it is in the subgroup.
     inG1: () => true,
     inG2: operation(inG2),
     coordinates: operation((point) => {

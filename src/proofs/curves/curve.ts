@@ -1,4 +1,5 @@
-// A pairing-friendly curve, as verifiers need it. Points are opaque, so that one curve can have several implementations.
+// The operations that verifiers need from a pairing-friendly curve. Points are opaque, so a curve can have
+// several implementations.
 
 import { inParts, type Steps } from "../steps.ts";
 
@@ -29,7 +30,7 @@ interface PrimeField {
 export interface Curve {
   /** The curve's name as snarkjs writes it. */
   readonly name: string;
-  /** The names that other tools write, in lower case. */
+  /** The names that other tools use for this curve, in lowercase. */
   readonly aliases: readonly string[];
   /** The field of scalars and signals. */
   readonly Fr: PrimeField;
@@ -37,20 +38,26 @@ export interface Curve {
   readonly Fp: PrimeField;
   readonly generators: { readonly g1: readonly [bigint, bigint]; readonly g2: readonly [Fp2, Fp2] };
   /**
-   * How many Groth16 proofs a batch can verify in much less than a heartbeat interval. The limit is a count, because the
-   * clock of a deployed Worker stands still while it computes.
+   * How many Groth16 proofs can be batch-verified in well under a heartbeat interval. We limit the count
+   * instead of the time, because a deployed Worker's clock doesn't advance while it computes.
    */
   readonly proofsPerStep: number;
-  /** Returns undefined if the point is not on the curve. Coordinates are below the field's order, and not both 0. */
+  /**
+   * Creates a point, or returns undefined if it isn't on the curve. The coordinates must be below the field
+   * order, and must not both be 0.
+   */
   g1(x: bigint, y: bigint): G1 | undefined;
   g2(x: Fp2, y: Fp2): G2 | undefined;
   /** Whether a point of the curve is in the subgroup of prime order. */
   inG1(point: G1): boolean;
   inG2(point: G2): boolean;
-  /** x and y, or (0, 0) for infinity. */
+  /** Returns the affine coordinates, or (0, 0) for the point at infinity. */
   coordinates(point: G1): readonly [bigint, bigint];
   negate(point: G1): G1;
-  /** Scalars are elements of Fr, and public: the time depends on them. The sum of no terms is infinity. */
+  /**
+   * Computes a multi-scalar multiplication. An empty sum is the point at infinity. The scalars must be
+   * elements of Fr, and must be public because this doesn't run in constant time.
+   */
   sum(terms: readonly Term[]): G1;
   /** Whether the product of the pairings is 1. */
   pairingsCancel(pairs: readonly Pair[]): boolean;

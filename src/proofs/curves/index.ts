@@ -1,4 +1,4 @@
-// The curves, by the names in keys and proofs.
+// Looks up the supported curves by the names that appear in keys and proofs.
 
 import { bls12381 } from "./bls12-381.ts";
 import { bn254 } from "./bn254.ts";
@@ -13,7 +13,10 @@ export function curveNamed(name: unknown): Curve | undefined {
 
 const faster = new Map<Curve, () => Curve>();
 
-/** Keys that are checked or prepared from now on use this implementation. It is made for the first of them. */
+/**
+ * Registers a faster implementation of `curve` for keys that are checked or prepared from now on. `make` is
+ * called on first use.
+ */
 export function installCurve(curve: Curve, make: () => Curve): void {
   let made: Curve | undefined;
   faster.set(curve, () => (made ??= make()));

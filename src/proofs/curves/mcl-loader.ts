@@ -1,4 +1,5 @@
-// The package mcl-wasm has its WebAssembly only as text in its loader.
+// Extracts the WebAssembly module from the mcl-wasm package, which ships it only as a base64 string inside
+// its loader.
 
 export const MCL_LOADER = "mcl-wasm/dist/mcl_c.js";
 

@@ -1,4 +1,4 @@
-// A curve on @noble/curves, which runs everywhere.
+// A portable implementation of `Curve`, based on @noble/curves.
 
 import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
 import { interleavedMSMUnsafe } from "@noble/curves/abstract/curve.js";
@@ -8,14 +8,20 @@ type Point1 = BlsCurvePair["G1"]["Point"]["BASE"] & G1;
 type Point2 = BlsCurvePair["G2"]["Point"]["BASE"] & G2;
 type Lines = ReturnType<BlsCurvePair["utils"]["calcPairingPrecomputes"]>;
 
-/** Bits of a scalar that one addition takes. Wider windows need larger tables and are no faster for a single sum. */
+/**
+ * The window size for multi-scalar multiplication. Wider windows need larger tables and are no faster for a
+ * single sum.
+ */
 const WINDOW_BITS = 4;
 
 export function nobleCurve(name: string, aliases: readonly string[], noble: BlsCurvePair): Curve {
   const { Fr, Fp, Fp2, Fp12 } = noble.fields;
   const [P1, P2] = [noble.G1.Point, noble.G2.Point];
   const [first, second] = [P1.CURVE(), P2.CURVE()];
-  /** The lines are cached, because every proof needs those of the key's points. */
+  /**
+   * Caches the Miller loop's precomputed lines for each G2 point, because every proof reuses the key's
+   * points.
+   */
   const lines = new WeakMap<G2, Lines>();
   function linesOf(point: Point2): Lines {
     const found = lines.get(point) ?? noble.utils.calcPairingPrecomputes(point);
@@ -50,7 +56,7 @@ export function nobleCurve(name: string, aliases: readonly string[], noble: BlsC
     },
     negate: (point: Point1) => point.negate() as Point1,
     sum(terms: readonly (readonly [Point1, bigint])[]) {
-      // Most signals of large circuits are bits, which need no table.
+      // In large circuits, most signals are 0 or 1, and those don't need a precomputed table.
       const large = terms.filter(([, scalar]) => scalar > 1n);
       const multiply = interleavedMSMUnsafe(
         P1,
@@ -62,7 +68,7 @@ export function nobleCurve(name: string, aliases: readonly string[], noble: BlsC
       return sum as Point1;
     },
     pairingsCancel(pairs: readonly (readonly [Point1, Point2])[]) {
-      // The pairing of infinity is 1, but the Miller loop has no affine coordinates to work with.
+      // Skip points at infinity. Their pairing is 1, and they have no affine coordinates for the Miller loop.
       const loops = pairs
         .filter(([p]) => !p.is0())
         .map(([p, q]): [Lines, bigint, bigint] => {

@@ -1,6 +1,8 @@
-// Points and scalars as snarkjs writes them, read strictly. snarkjs itself takes "00", hexadecimal and points whose z is 2;
-// accepting what it accepts would let one proof be written in many ways and would leave open what else slips through.
-// So: canonical decimals below the field's order, z = 1, no infinity, on the curve, in the subgroup. All throw `Malformed`.
+// Strict parsers for points and scalars in snarkjs format. They all throw `Malformed` on invalid input.
+//
+// snarkjs itself accepts "00", hex, and points with z = 2. Being that lenient would give each proof many
+// encodings, and make it hard to know what else gets through. We require canonical decimals below the field
+// order, z = 1, and finite points that are on the curve and in the subgroup.
 
 import { parseDecimal } from "../field.ts";
 import { Malformed } from "../malformed.ts";
@@ -10,17 +12,17 @@ export function outsideSubgroup(name: string): Malformed {
   return new Malformed(`${name} is on the curve, but not in its prime-order subgroup`);
 }
 
-/** `["x", "y", "1"]` */
+/** Parses a G1 point of the form `["x", "y", "1"]`. */
 export function parseG1(curve: Curve, value: unknown, name: string): G1 {
   const point = parseOnCurve(curve, value, name);
   if (!curve.inG1(point)) throw outsideSubgroup(name);
   return point;
 }
 
-/** Does not check that the point is in the subgroup. */
+/** Like `parseG1`, but skips the subgroup check. */
 export function parseOnCurve(curve: Curve, value: unknown, name: string): G1 {
   const [x, y, z] = list(value, 3, name);
-  // snarkjs writes infinity as (0, 1, 0), contracts write it as (0, 0).
+  // snarkjs encodes infinity as (0, 1, 0), while contracts encode it as (0, 0).
   if (x === "0" && (y === "0" || z === "0")) throw new Malformed(`${name} is the point at infinity`);
   if (z !== "1") throw new Malformed(`${name}[2] is not "1"`);
   const point = curve.g1(parseElement(curve.Fp, x, `${name}[0]`), parseElement(curve.Fp, y, `${name}[1]`));
@@ -28,14 +30,14 @@ export function parseOnCurve(curve: Curve, value: unknown, name: string): G1 {
   return point;
 }
 
-/** `[["x0", "x1"], ["y0", "y1"], ["1", "0"]]` */
+/** Parses a G2 point of the form `[["x0", "x1"], ["y0", "y1"], ["1", "0"]]`. */
 export function parseG2(curve: Curve, value: unknown, name: string): G2 {
   const point = parseOnTwist(curve, value, name);
   if (!curve.inG2(point)) throw outsideSubgroup(name);
   return point;
 }
 
-/** Does not check that the point is in the subgroup. */
+/** Like `parseG2`, but skips the subgroup check. */
 export function parseOnTwist(curve: Curve, value: unknown, name: string): G2 {
   const [xs, ys, z] = list(value, 3, name);
   const [z0, z1] = list(z, 2, `${name}[2]`);
@@ -55,7 +57,9 @@ export function parseElement(field: Curve["Fr"], value: unknown, name: string): 
   return number;
 }
 
-/** Whether two points, given as lists of coordinates, have the same x. */
+/**
+ * Whether two points in snarkjs format are equal up to sign, meaning that they have the same x coordinate.
+ */
 export function isSameOrNegated(a: unknown, b: unknown): boolean {
   const x = (point: unknown): string =>
     [Array.isArray(point) ? point[0] : []]

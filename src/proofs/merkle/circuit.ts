@@ -1,5 +1,6 @@
-// The merkle circuit: "the requested leaf, at the requested place, is in the tree with this root". Public signals
-// [root, tag, context]; docs/reference/circuits.md tells why each is there.
+// The merkle circuit proves that the tree with the given root contains the requested leaf at the requested
+// index. Its public signals are [root, tag, context], and docs/reference/circuits.md explains why each is
+// needed.
 
 import { fieldToHex } from "../field.ts";
 import { contextSignal, decimals, groth16Circuit } from "../groth16-circuit.ts";

@@ -11,7 +11,7 @@ const leaf = z
   .regex(LEAF_PATTERN, { error: (issue) => leafProblem(String(issue.input)) })
   .transform(canonicalLeaf);
 
-// The number of leaves is checked first, because a list of a million invalid leaves would give a million issues.
+// Check the length first, because validating a million invalid leaves would produce a million zod issues.
 const leaves = z
   .array(z.unknown(), {
     error: `must be a list of 1 to ${LEAVES_MAX} hex strings`,
@@ -46,13 +46,13 @@ export const merkleInput = z
   })
   .meta({ examples: [{ leaves: ["0x1234", "0xfedc"], leaf_index: 0 }] });
 
-/** "0x" and an even number of lower-case digits. */
+/** Normalizes a leaf to "0x" followed by an even number of lowercase hex digits. */
 function canonicalLeaf(leaf: string): string {
   const digits = leaf.toLowerCase().replace(/^0x/, "");
   return `0x${digits.length % 2 === 1 ? "0" : ""}${digits}`;
 }
 
-/** Leaves are private, so the message doesn't quote the leaf. */
+/** Explains why a leaf is invalid. The message doesn't quote it, because leaves are private. */
 function leafProblem(leaf: string): string {
   const digits = leaf.replace(/^0[xX]/, "");
   if (/\.\.\.|…/.test(digits)) {

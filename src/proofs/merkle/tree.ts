@@ -1,5 +1,5 @@
-// The tree of the merkle circuit: ten levels of Poseidon over up to 1,024 leaves, missing ones zero. Coordinator and
-// prover both use this code.
+// The merkle circuit's tree: ten levels of Poseidon hashes over up to 1,024 leaves, padded with zeros. The
+// router and the prover share this code.
 
 import { hexToBytes } from "@noble/hashes/utils.js";
 import { hashToField } from "../field.ts";
@@ -7,7 +7,7 @@ import { poseidon } from "../poseidon/poseidon.ts";
 import { atOnce, type Steps } from "../steps.ts";
 
 export const DEPTH = 10;
-/** Hashes between two pauses: about 4 ms on an idle core. */
+/** How many hashes to compute before yielding. This takes about 4 ms on an idle core. */
 const HASHES_PER_STEP = 50;
 
 /** The version of the statement, the first input of every tag. */
@@ -15,23 +15,32 @@ const STATEMENT = 1n;
 
 interface Path {
   readonly root: bigint;
-  /** Value of the leaf. */
+  /** The leaf as a field element. */
   readonly value: bigint;
   /** The siblings on the path, from the leaf up to the root. */
   readonly siblings: readonly bigint[];
 }
 
-/** The field element of a canonical leaf. Leading zeros count: "0x01" and "0x0001" are different leaves. */
+/**
+ * Hashes a canonical leaf to a field element. Leading zeros are significant, so "0x01" and "0x0001" are
+ * different leaves.
+ */
 export function leafValue(leaf: string): bigint {
   return hashToField(hexToBytes(leaf.slice(2)));
 }
 
-/** The root over canonical `leaves`, at most 2^DEPTH of them, and the path to the one at `index`. */
+/**
+ * Computes the root and the path to the leaf at `index`. `leaves` must contain at most 2^DEPTH canonical
+ * leaves.
+ */
 export function merklePath(leaves: readonly string[], index: number): Path {
   return atOnce(merklePathSteps(leaves, index));
 }
 
-/** A long computation begins with a pause, so that many simultaneous ones do not block the thread. */
+/**
+ * Like `merklePath`, but yields periodically. For a large tree it also yields before the first hash, so that
+ * many concurrent submissions don't block the thread.
+ */
 export function* merklePathSteps(leaves: readonly string[], index: number): Steps<Path> {
   const leaf = leaves[index];
   if (leaves.length > 2 ** DEPTH || leaf === undefined) {
@@ -55,7 +64,10 @@ export function* merklePathSteps(leaves: readonly string[], index: number): Step
   return { root, value, siblings };
 }
 
-/** A commitment to the leaf and its index, for one task. Without `blinding`, guesses of the leaf cannot be tested. */
+/**
+ * Computes a task-specific commitment to the leaf and its index. Nobody can test a guessed leaf against it
+ * without knowing `blinding`.
+ */
 export function leafTag(leaf: {
   readonly value: bigint;
   readonly index: number;
@@ -66,7 +78,7 @@ export function leafTag(leaf: {
 }
 
 interface Hashes {
-  /** How much work is left until the next pause. */
+  /** How many more hashes to compute before yielding. */
   left: number;
 }
 
@@ -97,7 +109,10 @@ function pairsOf(nodes: readonly bigint[], zero: bigint): bigint[][] {
 
 let zeroSubtreesMemo: readonly bigint[] | undefined;
 
-/** `[level]` is the root of an empty subtree of that height: 0, then Poseidon of the one below with itself. */
+/**
+ * Returns the roots of empty subtrees, indexed by height. The first is 0, and each later one is the Poseidon
+ * hash of two copies of the previous one.
+ */
 function zeroSubtrees(): readonly bigint[] {
   if (zeroSubtreesMemo !== undefined) return zeroSubtreesMemo;
   const zeros = [0n];

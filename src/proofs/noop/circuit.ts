@@ -1,5 +1,5 @@
-// A circuit with an empty proof, for benchmarks of submission, lease and commit without proving. It exists only if BENCH is set,
-// because any worker can complete its tasks.
+// A circuit with an empty proof, used to benchmark submitting, leasing and committing tasks without the cost
+// of proving. It is available only if BENCH is set, because any worker can complete its tasks.
 
 import * as z from "zod";
 import type { Circuit } from "../circuit.ts";

@@ -1,18 +1,22 @@
-// Where in the module's memory the constants of each width are, and what they are: Poseidon over BN254 as in circomlib, 8 full
-// rounds around `partial` ones. `assemble.ts` writes the memory, `poseidon.ts` reads it.
+// The memory layout of the Poseidon module's constants, for each state width. We use circomlib's parameters
+// for BN254: 8 full rounds, with `partial` partial rounds in the middle. `assemble.ts` writes this memory,
+// and `poseidon.ts` reads it.
 
 export const FULL_ROUNDS = 8;
-/** Nine limbs of 29 bits, each in 4 bytes: a product of two fits 58 bits, and a column of 63 such products 64. */
+/**
+ * A number has nine 29-bit limbs, each stored in 4 bytes. The product of two limbs fits in 58 bits, so a
+ * column of 63 products fits in 64.
+ */
 export const LIMBS = 9;
 export const LIMB_BITS = 29;
 export const ELEMENT = 4 * LIMBS;
 
 export const FIXED = {
-  /** The number 0. */
+  /** The address of the constant 0. */
   zero: 0,
-  /** Multiplying by this element, 1, takes a number out of Montgomery form. */
+  /** The address of the constant 1. Multiplying by it converts a number out of Montgomery form. */
   one: ELEMENT,
-  /** Multiplying by this element, R² mod r, brings a number into Montgomery form. */
+  /** The address of R² mod r. Multiplying by it converts a number into Montgomery form. */
   intoForm: 2 * ELEMENT,
 } as const;
 const FIXED_ELEMENTS = 3;
@@ -21,7 +25,7 @@ export interface Width {
   /** The number of inputs, plus one element of capacity. */
   readonly width: number;
   readonly partial: number;
-  /** Addresses of consecutive elements. */
+  /** The start address of each array of constants. */
   readonly at: {
     /** The constants that are added before the S-boxes, by full round and lane. */
     readonly fullConstants: number;
@@ -29,11 +33,20 @@ export interface Width {
     readonly matrix: number;
     /** The constants that are added to lane 0 before its S-box, by partial round. */
     readonly partialConstants: number;
-    /** By partial round and lane from 1 on: what lane 0 takes from the others. */
+    /**
+     * The coefficients with which the other lanes are added to lane 0, indexed by partial round and lane
+     * (starting at 1).
+     */
     readonly rows: number;
-    /** By partial round and lane from 1 on: what the others take from lane 0. */
+    /**
+     * The coefficients with which lane 0 is added to the other lanes, indexed by partial round and lane
+     * (starting at 1).
+     */
     readonly columns: number;
-    /** The factors that restore lane 0, and then the other lanes by row and column, after the partial rounds. */
+    /**
+     * After the partial rounds, the factor at `scale` restores lane 0, and the row-major matrix at `others`
+     * restores the remaining lanes.
+     */
     readonly scale: number;
     readonly others: number;
   };
@@ -41,7 +54,7 @@ export interface Width {
 
 let end = FIXED_ELEMENTS * ELEMENT;
 
-/** Returns the address of so many further elements. */
+/** Allocates space for the given number of elements, and returns its address. */
 function reserve(elements: number): number {
   const address = end;
   end += elements * ELEMENT;

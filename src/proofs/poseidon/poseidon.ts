@@ -1,5 +1,6 @@
-// Poseidon with circomlib's constants, for one, two and five inputs: in WebAssembly where a module was installed, otherwise by
-// poseidon-lite. The results are equal and a test says so; the first is several times as fast.
+// The Poseidon hash with circomlib's constants, for one, two or five inputs. It runs in WebAssembly if a
+// module has been installed, which is several times faster, and otherwise falls back to poseidon-lite. A test
+// checks that the two agree.
 
 import { poseidon1 as lite1 } from "poseidon-lite/poseidon1";
 import { poseidon2 as lite2 } from "poseidon-lite/poseidon2";
@@ -9,7 +10,7 @@ import { ELEMENT, FIXED, FULL_ROUNDS, LIMB_BITS, LIMBS, SCRATCH, WIDTHS, type Wi
 
 type Hash = (inputs: readonly bigint[]) => bigint;
 
-/** A compiled WebAssembly module: the runtimes' types have no name for it in common. */
+/** A compiled WebAssembly module. Our runtimes' type definitions don't share a type for it. */
 type WasmModule = object;
 
 interface Exports {
@@ -24,7 +25,7 @@ const { WebAssembly: wasm } = globalThis as unknown as {
   };
 };
 
-/** This does not work in workerd, which compiles no WebAssembly at run time. */
+/** Compiles a WebAssembly module. This fails in workerd, which forbids compiling at run time. */
 export function compiled(bytes: Uint8Array): WasmModule {
   return new wasm.Module(bytes);
 }
@@ -34,7 +35,7 @@ type SumOfProducts = (out: number, a: number, b: number, count: number, one: num
 const WORDS = 8;
 const LIMB_MASK = 2 ** LIMB_BITS - 1;
 
-/** One hash function for each width of the module, by the number of its inputs. */
+/** Instantiates the module and returns its hash functions, keyed by the number of inputs. */
 export function hashesOf(module: WasmModule): ReadonlyMap<number, Hash> {
   const { memory: own, sumOfProducts: sum } = new wasm.Instance(module, {}).exports;
   const memory = new Uint32Array(own.buffer);
@@ -65,13 +66,16 @@ export function hashesOf(module: WasmModule): ReadonlyMap<number, Hash> {
     const power = SCRATCH + 2 * width * ELEMENT;
     const others = (width - 1) * ELEMENT;
 
-    /** x := x^5 */
+    /** Applies the S-box in place: x := x^5. */
     const substitute = (x: number) => {
       sum(power, x, x, 1, zero, zero);
       sum(power, power, power, 1, zero, zero);
       sum(x, power, x, 1, zero, zero);
     };
-    /** S-boxes and matrix, and what is added before the next round's S-boxes: elements from `constants` on, or only the first. */
+    /**
+     * Applies the S-boxes and the matrix, then adds the next round's constants, which start at address
+     * `constants`, to the first `lanes` lanes.
+     */
     const fullRound = (constants: number, lanes: number) => {
       for (let i = 0; i < width; i++) substitute(state + i * ELEMENT);
       for (let i = 0; i < width; i++) {
@@ -92,7 +96,7 @@ export function hashesOf(module: WasmModule): ReadonlyMap<number, Hash> {
 
     for (let round = 0; round < partial; round++) {
       substitute(state);
-      // Lane 0 is kept for the others, which its new value is made of.
+      // Compute the new lane 0 into `next`, because updating the other lanes still needs its old value.
       const following = round + 1 < partial ? at.partialConstants + (round + 1) * ELEMENT : zero;
       sum(next, at.rows + round * others, state + ELEMENT, width - 1, state, following);
       for (let i = 1; i < width; i++) {
@@ -128,7 +132,7 @@ export function installPoseidon(module: WasmModule): void {
   hashes = hashesOf(module);
 }
 
-/** Inputs are elements of the field, as many as there is a width for. */
+/** Hashes one, two or five field elements. */
 export function poseidon(inputs: readonly bigint[]): bigint {
   const hash = hashes.get(inputs.length);
   if (hash === undefined) throw new Error(`no Poseidon of ${inputs.length} inputs`);

@@ -1,5 +1,5 @@
-// The preimage circuit: "two numbers with this Poseidon hash are known". Its proofs are
-// the fastest, so load tests use it.
+// The preimage circuit proves knowledge of two numbers with the given Poseidon hash. It is the fastest to
+// prove, so load tests use it.
 
 import * as z from "zod";
 import { fieldElement } from "../elements.ts";

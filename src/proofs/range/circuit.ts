@@ -1,4 +1,4 @@
-// The range circuit: "the number in this commitment lies between lo and hi".
+// The range circuit proves that a committed number lies between `lo` and `hi`.
 
 import * as z from "zod";
 import { fieldElement, u64 } from "../elements.ts";

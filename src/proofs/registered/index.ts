@@ -1,13 +1,12 @@
-// Circuits and programs of other people: what an operator may register, and how their proofs are verified. Pure, for
-// Workers, Node and browsers. In the order of use:
+// Validates the circuits and programs that operators register, and verifies their proofs. This code does no
+// I/O, so it runs in Workers, Node and browsers. The functions are used in this order:
 //
-//   const definition = circuitDefinition.parse(body);               the form
-//   const check = checkDefinition(definition);                      the cryptography: {ok, binds, warnings} or a reason
-//   immutablePart(definition) === immutablePart(registered)         the same circuit again, or another under its name
-//   const context = taskContext(name, vkHash(definition), task_id);
-//   const result = statementOf(definition, { input, context, expect });     stored with the task
-//   const verify = registeredVerifier(definition);                  kept for the circuit's next proof
-//   const verdict = verify(statement, { proof, public_inputs });    {valid, public_inputs, public_values} or a reason
+// 1. `circuitDefinition.parse` validates the definition's shape.
+// 2. `checkDefinition` runs the cryptographic checks.
+// 3. `immutablePart` tells a repeated registration from a different circuit with the same name.
+// 4. `taskContext` derives a task's context from the circuit name, `vkHash` and the task ID.
+// 5. `statementOf` computes the statement that is stored with the task.
+// 6. `registeredVerifier` returns a function that checks a proof against its statement. Cache it per circuit.
 
 import { type Judged, judged } from "../malformed.ts";
 import { atOnce, type Steps } from "../steps.ts";
@@ -67,8 +66,9 @@ export function checkDefinition(definition: CircuitDefinition): DefinitionCheck 
 }
 
 /**
- * Everything that a name stands for forever, as canonical JSON: two definitions with the same text are the same circuit.
- * URLs, texts and the time limit are not part of it. Call it after `checkDefinition`.
+ * Returns the parts of a definition that can never change after registration, as canonical JSON. Two
+ * definitions describe the same circuit if these strings match. URLs, descriptions and the time limit aren't
+ * included. Call it after `checkDefinition`.
  */
 export function immutablePart(definition: CircuitDefinition): string {
   const artifacts = Object.entries(definition.artifacts).map(([name, { sha256, bytes }]) => [
@@ -110,10 +110,12 @@ export function vkHash(definition: CircuitDefinition): string {
 
 export type StatementResult =
   | { readonly ok: true; readonly statement: RegisteredStatement }
-  /** `detail` continues the name of the field, and never shows a value. */
+  /** `detail` is the part of the error message that follows the field name. It never includes a value. */
   | { readonly ok: false; readonly field: string; readonly detail: string };
 
-/** Accepts values of any type for `input` and `expect`. */
+/**
+ * Computes a task's statement, or reports which field is invalid. `input` and `expect` may be of any type.
+ */
 export function statementOf(definition: CircuitDefinition, task: TaskRequest): StatementResult {
   try {
     const statement = systemOf(definition).statement(definition, task);
@@ -124,10 +126,13 @@ export function statementOf(definition: CircuitDefinition, task: TaskRequest): S
   }
 }
 
-/** Takes anything that a prover may send, and never throws. */
+/** Verifies a submission against a statement. It never throws, whatever the prover sends. */
 export type RegisteredVerifier = (statement: RegisteredStatement, submission: Submission) => Judged<Accepted>;
 
-/** Verifies without a pause. The first proof prepares the key. The definition has passed `checkDefinition`. */
+/**
+ * Creates a synchronous verifier, which prepares the key on first use. The definition must have passed
+ * `checkDefinition`.
+ */
 export function registeredVerifier(definition: CircuitDefinition): RegisteredVerifier {
   const verify = systemOf(definition).verifier(definition);
   return (statement, submission) => atOnce(judged(verify(statement, submission)));

@@ -1,6 +1,8 @@
-// The semaphore circuit, version 4 of the protocol at depth 20: "a member of the group with this root says this message, once
-// for each scope". Circuit and keys are Semaphore's own, from its ceremony, so its four public signals are given: the
-// task's context goes into the message. Every verifier of Semaphore accepts these proofs.
+// The semaphore circuit (Semaphore v4, depth 20) proves that a member of the group with the given root sent a
+// message. Each member has one nullifier per scope.
+//
+// We use Semaphore's own circuit and ceremony keys, so any Semaphore verifier accepts these proofs. That also
+// fixes the four public signals, so we hash the task's context into the message.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
@@ -57,13 +59,16 @@ const input = z
 
 type Input = z.output<typeof input>;
 
-/** Semaphore's way of a 256-bit number into the field: 248 bits of its Keccak hash. */
+/** Maps a 256-bit number into the field as Semaphore does, by taking 248 bits of its Keccak hash. */
 function keccakToField(number: bigint): bigint {
   const bytes = hexToBytes(number.toString(16).padStart(64, "0"));
   return bytesToField(keccak_256(bytes).subarray(0, ELEMENT_BYTES));
 }
 
-/** The 256-bit number that stands for the message, for one task: Semaphore hashes it once more. */
+/**
+ * Binds the message to a task by hashing it with the context. Semaphore then hashes this 256-bit result
+ * again.
+ */
 function boundMessage(message: string, context: bigint): bigint {
   return bytesToField(sha256(utf8ToBytes(`troika/semaphore/1\0${context}\0${message}`)));
 }

@@ -1,21 +1,33 @@
-// The names and traits of the proof systems. It imports nothing, so that the dashboard's page stays small.
+// The names and traits of the proof systems. This file has no imports, which keeps the dashboard's bundle
+// small.
 
-/** Every trait is required, and each answers one question, so a new system gets no behaviour by default. */
+/**
+ * The traits of a proof system. Each one is required and controls a single thing, so a new system can't
+ * inherit behavior by accident.
+ */
 export interface SystemFacts {
   readonly title: string;
   /**
-   * The form of a task's input. "signals": whole numbers by name, of which a task's file `input` may hold more.
-   * "json-or-file": any object, or a file by its URL. "json": an object that reaches the prover as it is.
+   * The format of a task's input:
+   * - "signals": named integers. A task file called `input` can supply more of them.
+   * - "json-or-file": any object, or a file referenced by URL.
+   * - "json": an object that is passed to the prover unchanged.
    */
   readonly input: "signals" | "json-or-file" | "json";
   /**
-   * What a valid proof says. "signals": the numbers that the definition's `signals` name, which a prover hands in beside the
-   * proof. "public-values": bytes that are part of the proof. "nothing": the result is a file that Troika does not verify.
+   * What a valid proof attests to:
+   * - "signals": the numbers listed in the definition's `signals`, which the prover submits alongside the
+   *   proof.
+   * - "public-values": bytes that are embedded in the proof.
+   * - "nothing": the result is a file that Troika doesn't verify.
    */
   readonly states: "signals" | "public-values" | "nothing";
-  /** What a prover hands in: a JSON object in its completion, or a file that it has uploaded. */
+  /** How a prover delivers its result: as a JSON object in the completion request, or as an uploaded file. */
   readonly result: "json" | "file";
-  /** The artifacts with which a pool proves a circuit by itself. False where it always needs a command. */
+  /**
+   * The artifacts that a pool needs to prove a circuit without an external command, or false if a command is
+   * always required.
+   */
   readonly proved_with: readonly string[] | false;
   /** Whether the dashboard verifies proofs itself. Such a system has an entry in `protocols.ts`. */
   readonly in_browser: boolean;
@@ -75,7 +87,10 @@ export function hasResultFile(name: string | undefined): boolean {
   return factsOf(name)?.result === "file";
 }
 
-/** Whether a pool proves a circuit with these artifacts without a command. A witness-only circuit needs no calculator. */
+/**
+ * Whether these artifacts let a pool prove the circuit without an external command. A witness-only circuit
+ * doesn't need the `wasm` witness calculator.
+ */
 export function isProvedByPool(name: string, artifacts: object, witness_only = false): boolean {
   const needed = factsOf(name)?.proved_with ?? false;
   return (
@@ -84,7 +99,10 @@ export function isProvedByPool(name: string, artifacts: object, witness_only = f
   );
 }
 
-/** Returns undefined for a system of a later version. */
+/**
+ * Looks up a proof system's traits. Returns undefined for an unknown system, such as one added in a later
+ * release.
+ */
 export function factsOf(name: SystemName): SystemFacts;
 export function factsOf(name: string | undefined): SystemFacts | undefined;
 export function factsOf(name: string | undefined): SystemFacts | undefined {

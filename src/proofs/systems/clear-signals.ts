@@ -1,4 +1,5 @@
-// The check of a sealed task's clear input for circuits with signals. It imports no package, because the client uses it too.
+// Checks a sealed task's cleartext input against the circuit's public signals. The client uses this file too,
+// so it must not import any packages.
 
 import { declaredValues, readSignals, rootOf, withQuotedIntegers } from "../signal-input.ts";
 import { InvalidField } from "./system.ts";
@@ -8,7 +9,7 @@ export type PublicSignals = readonly { readonly name: string; readonly count: nu
 export const NOT_PUBLIC =
   "is not a public signal, so in a sealed task it belongs only in the encrypted envelope";
 
-/** @throws {InvalidField} */
+/** Throws `InvalidField` if `input` contains anything other than these public signals. */
 export function checkClearSignals(signals: PublicSignals, input: object): void {
   const known = new Set(signals.flatMap(({ name }) => [name, rootOf(name)]));
   const refuse = (names: readonly string[], isPublic: (name: string) => boolean): void => {
@@ -18,6 +19,7 @@ export function checkClearSignals(signals: PublicSignals, input: object): void {
   refuse(Object.keys(input), (name) => known.has(rootOf(name)));
   const given = readSignals(withQuotedIntegers(input), "input", () => true);
   refuse([...given.keys()], (name) => known.has(name));
-  // A structure that is given as a flat list has more numbers than its public fields, if some are secret.
+  // Check the lengths too. A bus that is supplied as a flat list could include private values along with its
+  // public fields.
   declaredValues(given, signals, "input");
 }

@@ -4,7 +4,7 @@ import * as z from "zod";
 import type { CanonicalInput, Json } from "../circuit.ts";
 import { ExactNumber } from "../exact-numbers.ts";
 
-/** A presigned URL with a session token can have more than 2,048. */
+/** A presigned URL with a session token can be longer than 2,048 characters. */
 const URL_LENGTH_MAX = 4_096;
 const ARTIFACTS_MAX = 16;
 export const INPUT_BYTES_MAX = 1_000_000_000;
@@ -23,7 +23,7 @@ const artifact = z.strictObject({
   bytes: z.int().positive(),
 });
 
-/** What a task for a program may name in place of a large input. */
+/** A file reference that a zkVM task can supply instead of a large inline input. */
 export const inputFile = artifact.extend({ bytes: z.int().positive().max(INPUT_BYTES_MAX) });
 
 const BY_URL = ["url", "sha256", "bytes"] as const;
@@ -40,7 +40,10 @@ export const fileExtension = z
 
 const OF_UPLOAD = "Ignored, so that you can use a completed upload's response as a file reference.";
 
-/** A file of the cluster's store needs only its id. Its other fields are empty until the router has filled them in. */
+/**
+ * A reference to a file, by ID or by URL. A file in the cluster's store needs only its ID, and the other
+ * fields stay empty until the router fills them in.
+ */
 const namedFile = z
   .strictObject({
     file_id: z.string().regex(/^[\w.-]{1,128}$/, { error: "must be a file ID" }),
@@ -78,7 +81,10 @@ const namedFile = z
 
 export const FILE_NAME = /^[a-z][a-z0-9_-]{0,31}$/;
 
-/** Counts the fields of a record first, because zod would check each of a million. */
+/**
+ * Checks a record's size before its contents. Otherwise zod would validate every field, even if there were a
+ * million.
+ */
 export function countedFirst<Schema extends z.ZodRecord>(max: number, what: string, record: Schema) {
   return z.preprocess((given: z.input<Schema>, context) => {
     if (typeof given === "object" && given !== null && Object.keys(given).length > max)
@@ -87,7 +93,7 @@ export function countedFirst<Schema extends z.ZodRecord>(max: number, what: stri
   }, record);
 }
 
-/** A record whose keys are names of files. */
+/** Builds a schema for a record that is keyed by file name. */
 export function byFileName<Value extends z.ZodType>(max: number, what: string, value: Value) {
   const rule = "must be a name of up to 32 lowercase letters, digits, - or _, starting with a letter";
   const record = z.record(z.string().regex(FILE_NAME), value, {
@@ -121,7 +127,7 @@ export function isDownloadable(text: string): boolean {
   return protocol === "https:" || (protocol === "http:" && LOOPBACK.test(hostname));
 }
 
-/** Lists of a circuit have a few dimensions. */
+/** The nesting limit for inputs. Real circuits' arrays have only a few dimensions. */
 const LEVELS_MAX = 32;
 const TOO_DEEP = `must not be nested more than ${LEVELS_MAX} levels deep`;
 
@@ -130,7 +136,10 @@ export function isNestedUpTo(levels: number, value: unknown): boolean {
   return levels > 0 && Object.values(value).every((part) => isNestedUpTo(levels - 1, part));
 }
 
-/** The body is JSON, so only its outer form has to be checked. */
+/**
+ * Any JSON value within the nesting limit. It comes from a parsed request body, so nothing else needs
+ * checking.
+ */
 export const shallowJson = z.custom<Json>((value) => isNestedUpTo(LEVELS_MAX, value), {
   error: TOO_DEEP,
 });

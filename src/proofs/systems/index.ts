@@ -25,7 +25,10 @@ const systems = {
 
 type Schema = (typeof systems)[SystemName]["definition"];
 
-/** Checks the form only; `checkDefinition` checks the cryptography. */
+/**
+ * The schema for a definition. It validates only the shape, and `checkDefinition` runs the cryptographic
+ * checks.
+ */
 export const circuitDefinition = z.discriminatedUnion(
   "system",
   Object.values(systems).map(({ definition }) => definition) as [Schema, ...Schema[]],
@@ -36,12 +39,14 @@ export function systemOf({ system }: CircuitDefinition): ProofSystem {
   return systems[system];
 }
 
-/** Returns undefined for a system of a later version. */
+/**
+ * Looks up a proof system. Returns undefined for an unknown name, such as a system added in a later release.
+ */
 export function systemNamed(name: string): ProofSystem | undefined {
   return Object.entries(systems).find(([known]) => known === name)?.[1];
 }
 
-/** What a worker announces if it can prove every system of this version. */
+/** The capabilities that a worker advertises if it can prove every system in this release. */
 export const systemCapabilities: readonly string[] = Object.values(systems).flatMap(
   ({ capabilities }) => capabilities,
 );

@@ -1,4 +1,4 @@
-// The protocols that need nothing but a curve. Browsers verify with these.
+// The protocols that depend only on curve arithmetic, which are the ones that browsers can verify.
 
 import type { BrowserSystemName } from "./catalog.ts";
 import type { Protocol } from "./circom/protocol.ts";

@@ -1,5 +1,8 @@
-// What Troika needs to know about a proof system. To add one: write its folder, state its traits in `catalog.ts`, and follow the compiler
-// to `index.ts` and `DEFINITION_RULES`. `circom/system.ts` makes a system of a protocol with verifying keys, and `zkvm/system.ts` one of a zkVM.
+// The interface that every proof system implements.
+//
+// To add a system, create its directory, describe its traits in `catalog.ts`, and follow the compiler errors
+// to `index.ts` and `DEFINITION_RULES`. For the common cases, `circom/system.ts` builds a system from a
+// protocol with verifying keys, and `zkvm/system.ts` builds one from a zkVM.
 
 import type { z } from "zod";
 import type { CanonicalInput } from "../circuit.ts";
@@ -7,65 +10,101 @@ import type { Steps } from "../steps.ts";
 import type { PublicValuesCondition } from "./zkvm/public-values.ts";
 
 export interface ProofSystem<Schema extends z.ZodType = z.ZodType, Definition = z.output<Schema>> {
-  /** The form of what an operator registers: a strict object with a literal `system` and `commonFields`. */
+  /** The schema for a circuit definition: a strict object with a literal `system` and the `commonFields`. */
   readonly definition: Schema;
-  /** The form of a task's `input`. */
+  /** The schema for a task's `input`. */
   readonly input: z.ZodType<CanonicalInput>;
-  /** Reads the object that a prover's command hands over. */
+  /** The schema for the output of a prover command. */
   readonly output: z.ZodType<ProverOutput>;
-  /** Every value of `capability`. */
+  /** All values that `capability` can return. */
   readonly capabilities: readonly string[];
-  /** Its proofs are not zero-knowledge and the router reads them, so it takes no sealed tasks. */
+  /**
+   * Set if the system can't accept sealed tasks, because its proofs aren't zero-knowledge and the router
+   * reads them.
+   */
   readonly reveals_input?: true;
-  /** Why this build of the router cannot verify the system's proofs, and what to do; undefined if it can. */
+  /**
+   * If this build of the router can't verify the system's proofs, returns a message that explains how to fix
+   * that.
+   */
   unavailable?(): string | undefined;
-  /** Whether proofs under the definition mean anything. Runs once, at registration, before the functions below. Throws `Malformed`. */
+  /**
+   * Checks that a definition is cryptographically sound, and throws `Malformed` if it isn't. This runs once,
+   * at registration, before any of the methods below.
+   */
   check(definition: Definition): Steps<Findings>;
-  /** Warnings that depend on this build, so that they are not stored. Gets a definition as lists have it, without its key. */
+  /**
+   * Returns warnings that depend on this release, and therefore aren't stored. `stored` is the definition as
+   * it appears in listings, without its key.
+   */
   advisories?(stored: Readonly<Record<string, unknown>>): readonly string[];
-  /** What a name stands for forever. Hashes of it are stored, so it must not change for a definition that was valid once. */
+  /**
+   * Returns the parts of a definition that can never change after registration. We store hashes of the
+   * result, so it must stay the same across releases for any definition that was ever valid.
+   */
   identity(definition: Definition): { readonly key: unknown; readonly signals?: unknown };
-  /** How many public signals a prover hands in beside a proof. Limits in bytes count them. */
+  /** How many public signals a prover submits with each proof. They count toward size limits. */
   signalCount(definition: Definition): number;
-  /** What a worker must announce to get tasks. Undefined for what workers proved before they announced any. */
+  /**
+   * The capability that a worker must advertise to receive these tasks. Undefined for systems that workers
+   * supported before capabilities were introduced.
+   */
   capability(definition: Definition): string | undefined;
-  /** What makes two inputs the same task, if this is not all of them. */
+  /** Returns the part of an input that duplicate detection compares. By default, that is the entire input. */
   content?(input: CanonicalInput): CanonicalInput;
-  /** Throws `InvalidField`. */
+  /** Computes a task's statement. Throws `InvalidField` if the task is invalid. */
   statement(definition: Definition, task: TaskRequest): RegisteredStatement;
-  /** Costs nothing itself, and is kept for the next proof. Takes anything that a prover may send, and throws `Malformed`. */
+  /**
+   * Creates a verifier, which is cheap to do. Callers cache it for later proofs. The verifier must handle
+   * anything that a prover might send, and throws `Malformed` for an invalid proof.
+   */
   verifier(
     definition: Definition,
   ): (statement: RegisteredStatement, submission: Submission) => Steps<Accepted>;
 }
 
 export interface Findings {
-  /** Signals that commit a proof to the task's input. Where there are none, a prover may prove another input. */
+  /**
+   * The signals that bind a proof to the task's input. If there are none, a prover could prove a different
+   * input.
+   */
   readonly binds: readonly string[];
-  /** For the operator, one sentence each. */
+  /** Warnings to show the operator. */
   readonly warnings: readonly string[];
 }
 
 export interface TaskRequest {
-  /** The input as it was submitted. Circuits read the fields that their signals name; programs take anything, or a file by its URL. */
+  /**
+   * The input as submitted. For a circuit, we read the fields that match its signals. A zkVM program accepts
+   * any object, or a file referenced by URL.
+   */
   readonly input: unknown;
   /** The task's `taskContext`. */
   readonly context: string;
-  /** The submitted `expect`, which pins what the prover would determine. */
+  /** The submitted `expect`, which pins values that the prover would otherwise determine. */
   readonly expect?: unknown;
 }
 
-/** What a proof must say to count for one task. JSON-serialisable: stored with the task. */
+/**
+ * What a proof must attest to in order to complete a task. It is stored with the task, so it must be
+ * JSON-serializable.
+ */
 export interface RegisteredStatement {
-  /** For a circuit one for each public signal, as canonical decimals; null where the prover determines it. Empty for a program. */
+  /**
+   * One canonical decimal per public signal, or null if the prover determines that signal. Empty for zkVM
+   * programs.
+   */
   readonly public_inputs: readonly (string | null)[];
-  /** Only for a program of a zkVM, where the task says what it expects. */
+  /** The condition on a zkVM program's output. Only set if the task has an `expect`. */
   readonly public_values?: PublicValuesCondition;
-  /** The warnings go into the answer to the submission, and are not stored. */
+  /** Warnings to include in the response to the submission. They aren't stored. */
   readonly warnings?: readonly string[];
 }
 
-/** `detail` continues the name of the field, and never shows a value. */
+/**
+ * A validation error in a task. `detail` is the part of the message that follows the field name, and never
+ * includes a value.
+ */
 export class InvalidField extends Error {
   readonly field: string;
   readonly detail: string;
@@ -82,20 +121,20 @@ export interface ProverOutput {
   readonly public_inputs: readonly string[];
 }
 
-/** What a prover hands in. */
+/** The result that a prover submits. */
 export interface Submission {
   /** A circuit's proof as snarkjs writes it, SP1's `{proof, public_values}` or RISC Zero's `{seal, journal}`, or the bytes of a verified file. */
   readonly proof: unknown;
-  /** All signals, as decimals. They may be left out where the statement has none. */
+  /** All public signals, as decimal strings. Optional if the statement has none. */
   readonly public_inputs?: unknown;
 }
 
-/** What a valid proof says. */
+/** The values that a successfully verified proof attests to. */
 export interface Accepted {
-  /** All signals, those that the prover determined among them. */
+  /** All public signals, including those that the prover determined. */
   readonly public_inputs: readonly string[];
   /** The output of a program, as "0x" and hexadecimal digits. */
   readonly public_values?: string;
-  /** What the task keeps, where this is not the proof as it came. */
+  /** The proof to store with the task, if it differs from the one submitted. */
   readonly proof?: unknown;
 }

@@ -1,7 +1,7 @@
 /**
- * Starts one call from the router to one replica: a request for JSON, a stream or a WebSocket. Such a call is an attempt. It
- * never throws: its result is an answer, a refusal by the replica, or `broken` if the call failed. leader-request.ts repeats
- * attempts.
+ * Makes a single call, or "attempt", from the router to a replica, for JSON, a stream or a WebSocket. An
+ * attempt never throws: either the replica responds or declines, or the result is `broken`. Retries are
+ * handled in leader-request.ts.
  */
 
 import { HostMismatch } from "../../protocol/host-mismatch.ts";
@@ -14,7 +14,7 @@ import type { CallOptions, Transport } from "./transport.ts";
 export type AttemptResult<Value> =
   | { readonly type: "answer"; readonly value: Value }
   | Declined
-  /** The call failed, or its answer cannot be read. Its outcome is unknown. */
+  /** The call failed or its response was unreadable, so its outcome is unknown. */
   | Broken;
 
 interface Broken {
@@ -27,7 +27,9 @@ interface Broken {
   readonly overloaded?: "shed" | "failed";
 }
 
-/** The header of a read's answer that holds the index of the last log entry that the answering replica had applied. */
+/**
+ * The response header in which a read reports the index of the last log entry that the replica had applied.
+ */
 export const APPLIED_INDEX_HEADER = "x-raft-applied-index";
 
 const declinedTypes: ReadonlySet<unknown> = new Set([
@@ -39,9 +41,11 @@ const declinedTypes: ReadonlySet<unknown> = new Set([
 
 export interface Attempt<Value> {
   readonly replica: ReplicaName;
-  /** The promise never rejects. */
+  /** Resolves with the attempt's outcome, and never rejects. */
   readonly result: Promise<AttemptResult<Value>>;
-  /** Gives up on this attempt. Do not call it after an answer: it would cut the stream short. */
+  /**
+   * Abandons this attempt. Don't call it after a successful response, because that would cut off the stream.
+   */
   abandon(): void;
 }
 
@@ -75,7 +79,8 @@ export function attemptOf<Value>(replica: ReplicaName, answer: Promise<Value | D
   return {
     replica,
     result: answer.then(resultOf).catch((error: unknown) => brokenBy(replica, error)),
-    // A Durable Object's RPC call cannot be cancelled. The runtime ends it when the router has answered its own request.
+    // Durable Object RPC calls can't be canceled. The runtime ends them once the router has responded to its
+    // own request.
     abandon: () => {},
   };
 }
@@ -97,7 +102,7 @@ function brokenBy(replica: ReplicaName, error: unknown): Broken {
   };
 }
 
-/** The result, or a failure after `timeout_ms`. The call itself stays open. */
+/** Waits for `result`, but returns `broken` after `timeout_ms`. The underlying call isn't canceled. */
 export async function within<Value>(
   timeout_ms: number,
   replica: ReplicaName,
@@ -112,7 +117,7 @@ export async function within<Value>(
   }
 }
 
-/** Starts a call whose answer is a stream. The stream of an abandoned attempt is cut off. */
+/** Starts a call that returns a stream. Abandoning the attempt aborts the stream. */
 export function startStream<Path extends keyof ReplicaStreams>(
   transport: Transport,
   replica: ReplicaName,
@@ -133,7 +138,7 @@ export function startStream<Path extends keyof ReplicaStreams>(
   };
 }
 
-/** Starts to open a WebSocket. The socket of an abandoned attempt is closed. */
+/** Starts opening a WebSocket. Abandoning the attempt closes the socket. */
 export function startSocket(
   transport: Transport,
   replica: ReplicaName,

@@ -13,7 +13,10 @@ import { ProposalCoalescer } from "./proposal-coalescer.ts";
 import { TokenCopy } from "./token-copy.ts";
 
 const CREATE_MS = 1_000;
-/** A request that names an unknown replica makes the router refresh the list of members, at most once in this time. */
+/**
+ * The minimum interval between refreshes of the member list, such as those triggered by a request for an
+ * unknown replica.
+ */
 const ASK_AGAIN_MS = 500;
 
 const known = new Map<string, ClusterCache>();
@@ -35,12 +38,16 @@ export class ClusterCache {
       }
     | undefined;
   readonly #configured: Configuration["addresses"];
-  /** The recorded address of the replica on this host. The host may have got another one since. */
+  /**
+   * The address that the cluster has recorded for this host's replica. The host may have moved since then.
+   */
   #besideRecordedAt: string | undefined;
   #refreshedAt = 0;
   #askedAt = 0;
   #created = false;
-  /** When a request began to create the replicas. If that request is cancelled, a later one begins again. */
+  /**
+   * When a request last started creating the replicas. If that request is canceled, a later one starts over.
+   */
   #creatingSince = 0;
 
   private constructor(configuration: Configuration) {
@@ -62,8 +69,9 @@ export class ClusterCache {
   }
 
   /**
-   * The replicas to ask who leads: the known members, and the replica on this router's host. That replica is included because it may have
-   * joined recently, and all the known members may have left.
+   * The replicas to query for the current leader: the known members, plus the replica on this router's host.
+   * We include the local replica because it may have joined recently, and all the members that we know of may
+   * have left.
    */
   get candidates(): readonly ReplicaName[] {
     const { names } = this;
@@ -81,8 +89,9 @@ export class ClusterCache {
   }
 
   /**
-   * While a recorded address differs from the configured one, the hosts may have moved, and no cached address may lead to a replica. So the
-   * router asks the replica on its own host, at a limited rate.
+   * Refreshes the member list from the local replica, at a limited rate, if the list is missing or a recorded
+   * address differs from the configured one. In that case the hosts may have moved, and every cached address
+   * could be unreachable.
    */
   async refresh(ask: (name: ReplicaName, address: string) => Promise<Leadership | undefined>): Promise<void> {
     const beside = this.#beside;
@@ -99,7 +108,10 @@ export class ClusterCache {
     this.learn(seen);
   }
 
-  /** Whether there is such a replica. A configured replica counts even after its removal, so that it can report the removal itself. */
+  /**
+   * Whether a replica with this name exists. A configured replica still counts after it is removed, so that
+   * it can report its own removal.
+   */
   includes(name: string): boolean {
     return this.names.includes(name) || this.#founders.includes(name);
   }
@@ -111,7 +123,7 @@ export class ClusterCache {
     return true;
   }
 
-  /** Takes the members from a replica's answer, unless the cache has them from a later log entry. */
+  /** Updates the cached members from a replica's response, unless the cached list is at least as recent. */
   learn({ members, members_index, addresses }: Leadership): void {
     if (members === undefined || members_index === undefined) return;
     if (this.#members !== undefined && this.#members.index >= members_index) return;
@@ -119,8 +131,8 @@ export class ClusterCache {
   }
 
   /**
-   * Creates the replicas in the background, by calling each once. Cloudflare obeys a location hint (the region for a Durable Object) only in
-   * the first call that the object ever gets, so the router must call before the replicas call each other.
+   * Creates the replicas in the background by calling each one. Cloudflare honors a Durable Object's location
+   * hint only on its very first call, so the router must reach the replicas before they call each other.
    */
   create(ask: (name: ReplicaName, timeout_ms: number) => Promise<Leadership | undefined>): void {
     if (this.#created || isRecent(this.#creatingSince, CREATE_MS)) return;

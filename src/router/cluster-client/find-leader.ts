@@ -1,6 +1,7 @@
 /**
- * Probes the replicas to find the leader. A probe asks every member for its term and its leader, and combines the answers. It
- * does not wake an idle group. `/readyz` uses probes, and so does a request whose answer is overdue.
+ * Probes the replicas to find the leader. A probe asks every member for its term and leader, and combines the
+ * responses, without waking an idle group. It is used by `/readyz`, and by requests whose response is
+ * overdue.
  */
 import type { Leadership, ReplicaName } from "../../protocol/rpc.ts";
 import type { LogEvent } from "../../telemetry/log.ts";
@@ -30,7 +31,7 @@ export function knowLeader(hint: LeaderHint, leader: ReplicaName, term: number):
 export interface Group {
   readonly names: readonly ReplicaName[];
   readonly transport: Transport;
-  /** The status queries of this request that have no answer yet, by replica. */
+  /** This request's in-flight status queries, keyed by replica. */
   readonly openProbes: Map<ReplicaName, Promise<AttemptResult<Leadership>>>;
   readonly leader_stickiness_ms: number;
   /** Set if this router runs on one of several self-hosted servers. Its clients can then fail over to another server's router. */
@@ -39,36 +40,42 @@ export interface Group {
   readonly hint: LeaderHint;
   /** The status that each replica has reported, at most a second old. All requests of the isolate share it. */
   readonly observations: ObservationCache;
-  /** This is called with every answer of a replica to a probe. */
+  /** Called with each replica's response to a probe. */
   readonly learn: (seen: Leadership) => void;
-  /** Each answer to a probe is also evidence about the table of tokens. */
+  /** The token cache. It sees every probe response, because those can confirm that it is up to date. */
   readonly tokens: Pick<TokenCopy, "heard">;
   readonly log: (event: Omit<LogEvent, "replica">) => void;
 }
 
 export interface Found extends Leadership {
-  /** Set if at most half of the voters answered, and no answer came from a leader that can commit. */
+  /** Set if fewer than a quorum of voters responded, and none of them was a leader that can commit. */
   readonly minority?: true;
 }
 
 export interface ProbeOptions {
   readonly request_id: string;
   readonly timeout_ms: number;
-  /** How long to wait for the remaining replicas when a majority has answered, but no active leader is among them. */
+  /** How long to wait for the remaining replicas after a quorum has responded without an active leader. */
   readonly grace_ms: number;
-  /** Tells the replicas that the leader has not answered the router. They then check the leader themselves, even if they are idle. */
+  /**
+   * Tells the replicas that the leader isn't responding to the router, so that they check on it even if they
+   * are idle.
+   */
   readonly doubt?: boolean;
 }
 
-/** Whether answer `a` is more reliable than `b`. The higher term wins. Within a term the leader wins, then a replica that names a leader. */
+/**
+ * Whether response `a` is more reliable than `b`. The higher term wins. Within a term, we prefer the leader,
+ * and then any replica that knows of a leader.
+ */
 function better(a: Leadership, b: Leadership): boolean {
   if (a.term !== b.term) return a.term > b.term;
   return a.leads || (!b.leads && b.leader === undefined);
 }
 
 /**
- * Combines the answers so far. Only voters count towards a majority. A replica of an older release does not list the voters, and then every
- * member counts unless it reports that it is a learner.
+ * Combines the responses received so far. Only voters count toward a quorum. Older releases don't list the
+ * voters, so in that case every member counts unless it reports that it is a learner.
  */
 function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const best = views.reduce<Leadership | undefined>((a, b) => (a && !better(b, a) ? a : b), undefined);
@@ -77,8 +84,8 @@ function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
   const majority = Math.floor(voters.length / 2) + 1;
   const votes = views.filter(({ name, learner }) => voters.includes(name) && learner !== true);
   const hasMajority = votes.length >= majority;
-  // `asleep` means that a replica takes the group for idle. A replica that has just restarted may be wrong about that, so the claim counts only
-  // if a majority makes it.
+  // `asleep` means that a replica believes the group is idle. One that has just restarted may be wrong about
+  // that, so we require a quorum to agree.
   const isAlone = best?.asleep === true && votes.filter(({ asleep }) => asleep).length < majority;
   const view = best && isAlone ? { ...best, asleep: false, ready: false } : best;
   // A leader that is `ready` to commit is in contact with a majority, even if this router is not.
@@ -87,8 +94,9 @@ function tally(views: readonly Leadership[], names: readonly ReplicaName[]) {
 }
 
 /**
- * Asks one replica who leads. If this request still waits for an earlier answer of that replica, that call is reused. A call cannot be
- * cancelled, and Cloudflare allows a request only six open calls, so repeated calls to a silent replica would block those to the others.
+ * Queries one replica for the current leader, reusing this request's earlier call to it if that is still in
+ * flight. Calls can't be canceled, and Cloudflare allows only six open calls per request, so repeatedly
+ * calling an unresponsive replica would block calls to the others.
  */
 export async function probeReplica(
   { transport, openProbes, tokens }: Pick<Group, "transport" | "openProbes" | "tokens">,
@@ -109,9 +117,11 @@ export async function probeReplica(
 }
 
 /**
- * Asks all members in parallel, also those that the router learns of from the answers. Resolves as soon as a majority of the voters
- * has answered and the leader of the highest term is among them, `grace_ms` after a majority has answered without that leader, or
- * when all have answered or timed out. Undefined if no replica answered.
+ * Queries all members in parallel, including any that the responses reveal. Returns undefined if none
+ * responds. It resolves at the earliest of these points:
+ * - A quorum of voters has responded, including the leader of the highest term.
+ * - `grace_ms` has passed since a quorum responded without that leader.
+ * - Every member has responded or timed out.
  */
 export function probeLeader(
   group: Group,

@@ -1,7 +1,7 @@
 /**
- * Caches the leases that this isolate has handed out, with the fields that never change: task, circuit, worker, and the
- * statement to prove. With a cached lease, the router verifies a proof without reading from the group first. After a cache miss
- * it needs one read. The state machine checks whether the lease is still valid when it applies the completion.
+ * Caches the immutable fields of the leases that this isolate has granted: the task, circuit, worker and
+ * statement. On a cache hit, the router can verify a proof without first reading from the cluster. The state
+ * machine still checks that the lease is valid when it applies the completion.
  */
 
 import type { LeaseStanding } from "../../protocol/rpc.ts";
@@ -30,11 +30,14 @@ export class KnownLeases {
     this.#leases.set(lease_id, lease, BYTES_PER_CHARACTER * JSON.stringify(lease).length);
   }
 
-  /** Removes a lease from the cache and returns it. A repeated completion thus misses the cache, and reads the lease's state from the group. */
+  /**
+   * Removes a lease from the cache and returns it. A retried completion therefore misses the cache, and reads
+   * the lease's current state from the cluster.
+   */
   take(lease_id: string): KnownLease | undefined {
     return this.#leases.delete(lease_id);
   }
 }
 
-/** All requests of this isolate share these leases. */
+/** The lease cache that all requests in this isolate share. */
 export const knownLeases = new KnownLeases(4_000_000);

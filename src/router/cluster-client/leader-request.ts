@@ -1,6 +1,7 @@
 /**
- * Forwards one request to a replica that can answer it. This file has the event loop: it calls replicas, probes them (asks all of them who
- * leads), and waits for results and timers. It passes each event to `decide` in leader-search.ts, which returns the next actions.
+ * Forwards a request to a replica that can serve it. This file contains the event loop, which calls replicas,
+ * probes for the leader, and waits for results and timers. It passes each event to `decide` in
+ * leader-search.ts, which returns the next actions.
  */
 import type { ReplicaName } from "../../protocol/rpc.ts";
 import type { Attempt, AttemptResult } from "./call.ts";
@@ -22,14 +23,17 @@ const PROBE_MS_MIN = 250;
 /** The interval between probes (queries for the leader) while no leader can commit. All requests of the isolate share the probes. */
 const NO_LEADER_PAUSE_MS = 50;
 /**
- * The pause between probes for long polls. There may be thousands of those, and with a shorter pause their timers would use up the
- * isolate's processor time.
+ * The interval between probes for long polls. There can be thousands of them, so a shorter interval would use
+ * up the isolate's CPU time on timers.
  */
 const WAITING_PAUSE_MS = 1_000;
 
 /** The time that a request has left when an attempt is made. */
 export interface TimeLeft {
-  /** The rest of a long poll's wait. If a repeated poll began its wait anew, its client would be gone before the answer came. */
+  /**
+   * How much of a long poll's wait remains. If each retry restarted the wait, the client would time out
+   * before we responded.
+   */
   readonly wait_ms: number;
   /** The time that is left until the deadline. */
   readonly expires_in_ms: number;
@@ -38,7 +42,7 @@ export interface TimeLeft {
 export interface ForwardCall<Value> extends SearchRules {
   readonly attempt: (replica: ReplicaName, left: TimeLeft) => Attempt<Value>;
   readonly request_id: string;
-  /** How long the replica may wait before it answers. The deadline includes this time. */
+  /** How long the replica may wait before responding. The deadline includes this time. */
   readonly wait_ms?: number;
 }
 
@@ -65,8 +69,9 @@ function forwardClock(): () => number {
 }
 
 /**
- * Asks all replicas who leads. Concurrent requests of the isolate share one such probe.
- * @param seen the start time of the last probe whose result this request has used. Only a newer probe counts
+ * Probes all replicas for the leader. Concurrent requests in the isolate share one probe.
+ * @param seen When the last probe that this request used was started. Only a newer probe's result is
+ *   returned.
  */
 function sharedProbe(
   group: Group,
@@ -77,7 +82,7 @@ function sharedProbe(
   const { observations, leader_stickiness_ms } = group;
   const { request_id, writes, wait_ms = 0 } = call;
   const timeout_ms = Math.max(leader_stickiness_ms, PROBE_MS_MIN);
-  // The leader may be silent, so the probe waits only briefly for it once a majority has answered.
+  // The leader may be unresponsive, so wait only briefly for it once a quorum has responded.
   const grace_ms = leader_stickiness_ms / 6;
   const observe = () => probeLeader(group, { request_id, timeout_ms, grace_ms, doubt: search.probe.doubt });
   // A long poll is expected to stay unanswered for a while, and each probe is billed, so long polls probe less often.
@@ -86,7 +91,7 @@ function sharedProbe(
     : observations.newerThan(seen, "new leader", observe, NO_LEADER_PAUSE_MS);
 }
 
-/** Waits for the next event: the result of a call to a replica, the result of the query for the leader, or the end of `ms`. */
+/** Waits for the next event: a call's result, the probe's result, or a timeout after `ms`. */
 async function nextWake<Value>(
   attempts: Iterable<Attempt<Value>>,
   probing: Promise<Probed> | undefined,
@@ -149,8 +154,8 @@ export async function forward<Value>(group: Group, call: ForwardCall<Value>): Pr
         const { replica, result } = wake;
         attempts.delete(replica);
         if (result.type === "answer") {
-          // Only the leader answers a write, so this replica is cached as the leader. The answer also proves that this host is not partitioned
-          // from the group, even if earlier status queries reached no majority.
+          // Only the leader can complete a write, so cache this replica as the leader. The response also
+          // proves that this host isn't partitioned, even if earlier probes didn't reach a quorum.
           if (call.writes) Object.assign(hint, { leader: replica, cutOff: undefined });
           return { type: "answer", value: result.value, replica };
         }

@@ -1,15 +1,15 @@
 /**
- * The decisions of one request's search for a replica that can answer it. {@link decide} is a pure function, and leader-request.ts
- * is the loop that calls it.
+ * The retry policy for finding a replica that can serve a request. {@link decide} is a pure function, and
+ * leader-request.ts contains the loop that calls it.
  *
- * - A follower names the leader, which is called next.
- * - After a failed call, the next replica is called after a backoff.
- * - If an answer is overdue, a probe asks all replicas who leads, and a new leader gets the same request as well. A repeated command
- *   has the same id, so it is applied once.
- * - If no leader answers a probe, the next probe tells the followers to check their leader. In an idle group they would not notice
- *   its silence otherwise.
- * - A replica that the platform reports as overloaded is not called again. If the others name it as the leader, the client is told
- *   to wait.
+ * - If a follower redirects us to the leader, we call the leader.
+ * - If a call fails, we try the next replica after a backoff.
+ * - If a response is overdue, we probe all replicas, and also send the request to any new leader. A resent
+ *   command keeps its ID, so it is applied only once.
+ * - If no leader responds to a probe, the next probe tells the followers to check on their leader. In an idle
+ *   group, they wouldn't otherwise notice that it is gone.
+ * - If the platform reports that a replica is overloaded, we don't call it again. If that replica is the
+ *   leader, we tell the client to retry later.
  */
 import { NODE_ID } from "../../api/members.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
@@ -18,38 +18,43 @@ import type { Found, LeaderHint } from "./find-leader.ts";
 import { overloaded, type Unanswered } from "./problems.ts";
 
 const OVERDUE_SLACK_MS = 100;
-/** No call is repeated when less than this time is left, because it would turn a clear refusal into an unknown outcome. */
+/**
+ * We don't retry with less than this much time left, because a timeout would turn a definite rejection into
+ * an unknown outcome.
+ */
 const LAST_CALL_MS = 400;
 const PROBE_PAUSE_MS_MAX = 5_000;
 /**
- * If this host has reached no majority of the replicas for this long, a request fails after one more query for the leader, so that the client
- * tries another host.
+ * If this host has been unable to reach a quorum for this long, requests fail after one more probe, so that
+ * clients move to another host.
  */
 const CUT_OFF_MS = 3_000;
-/** Two failed queries for the leader that are further apart than this do not count as one continuous partition of this host. */
+/** Failed probes that are further apart than this aren't treated as one continuous partition. */
 const CUT_OFF_KEPT_MS = 10_000;
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 80;
 const BACKOFF_GROWTH = 1.4;
 const BACKOFF_FACTOR_MAX = 3;
-/** With these codes a replica refuses all requests until an operator acts, or for a long time. */
+/**
+ * Error codes that mean a replica will reject every request for a long time, or until an operator intervenes.
+ */
 const LASTING: ReadonlySet<string> = new Set(["storage-lost", "state-differs", "replica-failed", "removed"]);
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** What the search needs to know about its request. */
 export interface SearchRules {
-  /** When the request must be answered. */
+  /** The time by which we must respond to the client. */
   readonly deadline: number;
-  /** Whether the call may have an effect even if no answer comes. */
+  /** Whether the call could take effect even if we get no response. */
   readonly writes: boolean;
   /**
-   * This replica is called first. If an operator has stopped it, the request fails with that error instead of trying another replica, unless
-   * another call of this request may have had an effect.
+   * The replica to call first. If an operator has stopped it, we return that error instead of trying another
+   * replica, unless another call for this request may have taken effect.
    */
   readonly first?: ReplicaName;
-  /** Only `first` is called. */
+  /** If true, no replica other than `first` is called. */
   readonly only?: boolean;
-  /** Set for a stale read, which any replica can answer without a majority. */
+  /** Set for a stale read, which any replica can serve without a quorum. */
   readonly stale?: boolean;
 }
 
@@ -59,7 +64,7 @@ export interface Situation {
   readonly names: readonly ReplicaName[];
   readonly hint: Readonly<LeaderHint>;
   readonly onHost: boolean;
-  /** The request's own clock, which never goes back. */
+  /** The current time on the request's monotonic clock. */
   readonly now: number;
   /** The wall clock. The timestamps in `hint` use it, because all requests of the isolate share them. */
   readonly wall: number;
@@ -70,21 +75,26 @@ export interface Situation {
 type Unavailable = Extract<Declined, { readonly type: "unavailable" }>;
 type Failure = Exclude<AttemptResult<unknown>, { readonly type: "answer" }>;
 
-/** What the calls and the queries for the leader have shown so far. It determines the client's error if no replica answers. */
+/**
+ * What we have learned from calls and probes so far. It determines which error the client gets if the search
+ * fails.
+ */
 interface Evidence {
   /** Set if a call with an unknown outcome may have had an effect. */
   readonly maybeHappened?: boolean;
   /** The position of the write in the Raft log, if a replica has reported it. */
   readonly place?: Extract<Declined, { readonly type: "outcome-unknown" }>["place"];
   readonly declined?: Unavailable;
-  /** Why the last call failed, unless a replica has named a leader since. */
+  /** Why the last call failed. A later `not-leader` response clears it. */
   readonly broken?: string | undefined;
-  /** Whether the last answered query for the leader found a working leader. A failed call resets it to undefined. */
+  /**
+   * Whether the last probe that got a response found a working leader. A failed call resets it to undefined.
+   */
   readonly hasLeader?: boolean | undefined;
 }
 
 export interface Search {
-  /** The replicas whose answer is awaited. */
+  /** The replicas that we have called and are still waiting for. */
   readonly inFlight: readonly ReplicaName[];
   readonly overloaded: readonly ReplicaName[];
   /** The replica that was chosen last, and the newest term that was known to have a leader at that time. */
@@ -114,11 +124,14 @@ export type Action =
   | { readonly type: "probe" }
   | { readonly type: "log"; readonly fields: Readonly<Record<string, string | number | boolean>> };
 
-/** The next state of the search, the updated cache of the leader (`hint`), and the actions that the caller must carry out. */
+/**
+ * The next search state, along with the updated leader cache (`hint`) and the actions that the caller must
+ * perform.
+ */
 export interface Decision extends Search {
   readonly hint: Readonly<LeaderHint>;
   readonly actions: readonly Action[];
-  /** If it is set, the search ends, and the client gets this error. */
+  /** If set, the search is over and the client receives this error. */
   readonly end: Unanswered | undefined;
 }
 
@@ -185,8 +198,8 @@ function candidate({ hint, inFlight, last }: Decision, { rules, names }: Situati
 }
 
 /**
- * Schedules the next attempt after an exponential backoff with jitter, even while another attempt is in flight. All replicas are asked at once
- * who leads, so that a new leader can be called before the backoff ends.
+ * Schedules a retry with exponential backoff and jitter, even if another attempt is still in flight. It also
+ * triggers an immediate probe, so that we can call a new leader before the backoff expires.
  */
 function backOff(search: Decision, { now, jitter }: Situation): Decision {
   const factor = Math.min(BACKOFF_GROWTH ** search.failures, BACKOFF_FACTOR_MAX);
@@ -228,10 +241,10 @@ function afterFailure(
   return call({ ...next, overloaded: [...next.overloaded, replica] }, candidate(next, situation), situation);
 }
 
-/** With these codes, the leader itself has refused the request. Another attempt would only add to its load. */
+/** Error codes that come from the leader itself. Retrying would only add to its load. */
 const LEADER_REFUSALS: ReadonlySet<string> = new Set(["overloaded", "too-large", "upgrade-pending"]);
 
-/** The error for the client, if no other attempt should follow this failure. */
+/** Returns the error for the client if this failure shouldn't be retried. */
 function finalRefusal(
   search: Search,
   replica: ReplicaName,
@@ -264,7 +277,7 @@ function evidenceOf(failure: Failure, { writes }: SearchRules): Evidence {
   }
 }
 
-/** Calls the leader that a replica has named. */
+/** Follows a replica's redirect to the leader. */
 function follow(
   search: Decision,
   from: ReplicaName,
@@ -280,7 +293,9 @@ function follow(
   return call(logging({ ...next, hops: next.hops + 1 }, { from, to: leader, term }), leader, situation);
 }
 
-/** Updates the record of how long this host has reached no majority of the replicas, after a query to all of them at time `at`. */
+/**
+ * Updates how long this host has been unable to reach a quorum, given the outcome of a probe at time `at`.
+ */
 function cutOffAfter({ cutOff }: Readonly<LeaderHint>, isCutOff: boolean, at: number): LeaderHint["cutOff"] {
   if (!isCutOff) return undefined;
   const goesOn = cutOff !== undefined && Math.abs(at - cutOff.at) < CUT_OFF_KEPT_MS;
@@ -293,7 +308,8 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   const isReady = found?.ready === true;
   const leader = found?.leads === true ? found.name : found?.leader;
   const isAwaited = leader !== undefined && before.inFlight.includes(leader);
-  // If the leader has our call and can still commit, it is only slow, so the interval between these queries doubles.
+  // If we are already waiting on the leader and it can still commit, it is just slow, so double the probe
+  // interval.
   const { pause_ms: last_ms } = before.probe;
   const pause_ms = isReady && isAwaited ? Math.min(2 * last_ms, PROBE_PAUSE_MS_MAX) : last_ms;
   const cutOff = onHost ? cutOffAfter(before.hint, isCutOff, wall) : undefined;
@@ -305,7 +321,8 @@ function afterProbe(before: Decision, found: Found | undefined, situation: Situa
   const givesUp = rules.stale !== true && cutOff !== undefined && wall - cutOff.since >= CUT_OFF_MS;
   if (givesUp) return { ...search, end: exhausted(search, rules) };
   if (rules.stale === true && found?.minority === true) return call(search, found.name, situation);
-  // With no call in flight, only a leader that has itself confirmed that it can commit is called. Followers may still name a dead one.
+  // If no call is in flight, wait until the leader itself confirms that it can commit. Followers may still be
+  // reporting a dead leader.
   if (leader === undefined || (search.inFlight.length === 0 && !isReady)) return search;
   const next = withLeader(search, leader, found?.term ?? 0);
   // If this leader has just declined the request, the backoff continues, unless the leader has been elected in a newer term since.
@@ -317,13 +334,13 @@ function nothingHappened({ evidence, inFlight }: Search, { writes }: SearchRules
   return !writes || (evidence.maybeHappened !== true && inFlight.length === 0);
 }
 
-/** The error when the only replica that could answer is overloaded. */
+/** Builds the error for when the only replica that could serve the request is overloaded. */
 function toldToWait(search: Search, rules: SearchRules): Unanswered {
   const error = exhausted(search, rules);
   return error.type === "outcome-unknown" ? { ...error, overloaded: true } : overloaded(search.last.replica);
 }
 
-/** The error when the search ends without an answer. */
+/** Builds the error for a search that ends without a response. */
 function exhausted(search: Search, rules: SearchRules): Unanswered {
   const { first, only } = rules;
   const { place, declined, broken, hasLeader } = search.evidence;
@@ -336,7 +353,7 @@ function exhausted(search: Search, rules: SearchRules): Unanswered {
   if (only === true && first !== undefined && declined === undefined && isSilent)
     return { type: "unreachable", replica: first, detail: broken ?? "timed out" };
   if (declined !== undefined && declined.code !== "no-leader") return declined;
-  // An operator who reads `no-leader` looks for a lost majority, so a timeout alone must not be reported as that.
+  // Don't report a mere timeout as `no-leader`, which would send the operator looking for a lost quorum.
   if (hasLeader ?? search.failures === 0) {
     const detail = declined?.detail ?? `${replica} did not respond in time`;
     return { type: "unavailable", code: "overloaded", detail, retry_after_ms: 1_000 };

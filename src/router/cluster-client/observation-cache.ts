@@ -1,10 +1,12 @@
 /**
- * Lets the requests of one isolate share observations, which are the replicas' answers about their own state. Requests without
- * a token, long polls and overdue writes use this cache. Each question is sent at most once in a period, however many requests
- * ask it, and an answer is at most one period older than the request that gets it.
+ * Lets the requests in an isolate share observations, which are the replicas' reports of their own status.
+ * Unauthenticated requests, long polls and overdue writes use this cache. Each query is sent at most once per
+ * period, no matter how many requests need it, and a result is at most one period older than the request that
+ * receives it.
  *
- * A request never awaits another request's promise, because the runtime leaves that promise pending for good if the other
- * request is cancelled. Instead it polls the cache, and sends the question itself if no answer has come within the period.
+ * A request never awaits another request's promise, because if that request is canceled, the runtime leaves
+ * the promise pending forever. Instead it polls the cache, and sends the query itself if no result arrives
+ * within the period.
  */
 import { sleep } from "../../protocol/sleep.ts";
 import { isRecent } from "../recent.ts";
@@ -14,12 +16,12 @@ const PAUSE_MS = 20;
 
 export interface Observed<Value> {
   readonly value: Value;
-  /** When the question was asked. */
+  /** When the query was sent. */
   readonly began: number;
 }
 
 interface Question {
-  /** When the question was last asked. */
+  /** When the query was last sent. */
   began: number;
   newest?: Observed<unknown>;
 }
@@ -27,12 +29,15 @@ interface Question {
 export class ObservationCache {
   readonly #questions = new Map<string, Question>();
 
-  /** @param question the cache key. Keys are never evicted, so there must be few: one for each replica and kind of question */
+  /**
+   * Returns a recent cached result, or calls `observe` to get a new one.
+   * @param question The cache key. Keys are never evicted, so use only one per replica and query type.
+   */
   async get<Value>(question: string, observe: () => Promise<Value>, period_ms = PERIOD_MS): Promise<Value> {
     return (await this.newerThan(Number.NEGATIVE_INFINITY, question, observe, period_ms)).value;
   }
 
-  /** A rate limit for calls whose answer is not needed: returns true at most once in each period. */
+  /** Returns true at most once per period. Use it to rate-limit calls whose result isn't needed. */
   isDue(question: string, period_ms: number): boolean {
     if (isRecent(this.#questions.get(question)?.began ?? 0, period_ms)) return false;
     this.#questions.set(question, { began: Date.now() });
@@ -40,9 +45,9 @@ export class ObservationCache {
   }
 
   /**
-   * Like {@link get}, but only an answer to a question that was asked after `seen` counts.
+   * Like {@link get}, but only accepts the result of a query that was sent after `seen`.
    *
-   * @param pause_ms the polling interval while another request has sent the question
+   * @param pause_ms How often to poll while another request's query is in flight.
    */
   async newerThan<Value>(
     seen: number,

@@ -1,6 +1,4 @@
-/**
- * Turns the ways in which a request can fail to get an answer from the group into HTTP problems (RFC 9457) for the client.
- */
+/** Converts failed calls to the replicas into HTTP problem responses (RFC 9457) for the client. */
 import { type Problem, problem } from "../../api/problem.ts";
 import { namesMismatch } from "../../protocol/host-mismatch.ts";
 import type { Declined, ReplicaName } from "../../protocol/rpc.ts";
@@ -9,7 +7,7 @@ export type Unanswered =
   | { readonly type: "stopped"; readonly replica: ReplicaName }
   /** The request has had no effect. */
   | Extract<Declined, { readonly type: "unavailable" }>
-  /** The request was meant for one replica only, and that replica gave no answer. Nothing was written. */
+  /** The request targeted one specific replica, which didn't respond. Nothing was written. */
   | { readonly type: "unreachable"; readonly replica: ReplicaName; readonly detail: string }
   | (Extract<Declined, { readonly type: "outcome-unknown" }> & { readonly overloaded?: true });
 
@@ -32,7 +30,9 @@ export function unreachableProblem(replica: ReplicaName, detail: string): Proble
   );
 }
 
-/** @param reads whether the request only reads. If so, the error recommends a stale read */
+/**
+ * Converts a failure to a problem. If the request is read-only (`reads`), the problem suggests a stale read.
+ */
 export function problemOf(forwarded: Unanswered, { reads }: { readonly reads: boolean }): Problem {
   switch (forwarded.type) {
     case "stopped":

@@ -1,7 +1,8 @@
 /**
- * Batches the proposals of concurrent requests into one call to the leader, because a call costs more processor time than a
- * proposal. While a call is in flight, new proposals wait until it ends, but for at most a few milliseconds. Then the request
- * that has waited longest makes the next call, and sends the other waiting proposals along with its own.
+ * Batches proposals from concurrent requests into one call to the leader, because a call costs more CPU time
+ * than a proposal. While a call is in flight, new proposals wait for it to finish, for at most a few
+ * milliseconds. The request that has waited longest then makes the next call, and includes the other waiting
+ * proposals.
  */
 
 import { decode, type JsonText } from "../../protocol/json-text.ts";
@@ -14,8 +15,8 @@ const WAIT_MS_MAX = 5;
 const BATCH_PROPOSALS_MAX = 500;
 const BATCH_CHARACTERS_MAX = 1_000_000;
 /**
- * Proposals are sent singly for this time after a coalesced call has failed, because a replica of an older release answers
- * only single proposals.
+ * How long to stop batching after a batched call fails. The replica may be running an older release that
+ * accepts only single proposals.
  */
 const UNBATCHED_MS = 10_000;
 /**
@@ -24,7 +25,7 @@ const UNBATCHED_MS = 10_000;
  */
 const LINKS_MAX = 100;
 
-/** The answer to a proposal that was never sent, because its client had gone. */
+/** The response to a proposal that was never sent because its client disconnected. */
 const CLIENT_HAS_GONE: Declined = {
   type: "unavailable",
   code: "overloaded",
@@ -33,12 +34,15 @@ const CLIENT_HAS_GONE: Declined = {
 };
 
 type ProposeAnswer = Applied | Appended | Declined;
-/** A call has one answer for each of its proposals, and at least one. */
+/** A call's responses, one per proposal. */
 type Answers = readonly [ProposeAnswer, ...ProposeAnswer[]];
 
 export interface Proposal {
   readonly request: JsonText<Propose>;
-  /** How long the replica may wait. A call ends when all of its proposals are answered, so only proposals with the same wait share it. */
+  /**
+   * How long the replica may wait. A call returns only when all of its proposals are done, so we batch only
+   * proposals with the same wait.
+   */
   readonly wait_ms: number;
   /** Aborted when the client has closed its request. */
   readonly client: AbortSignal | undefined;
@@ -64,14 +68,20 @@ interface Link {
   call: object | undefined;
   startedAt: number;
   unbatchedSince: number;
-  /** The proposals for the next call. The request of the first one runs the timer that ends the wait. */
+  /**
+   * The proposals that are waiting for the next call. The first one's request owns the timer that ends the
+   * wait.
+   */
   readonly waiting: Waiting[];
 }
 
 export class ProposalCoalescer {
   readonly #links = new Map<string, Link>();
 
-  /** Rejects if the call fails. Then its outcome is unknown. */
+  /**
+   * Sends a proposal, possibly as part of a batch. Rejects if the call fails, in which case the outcome is
+   * unknown.
+   */
   async propose(replica: ReplicaName, proposal: Proposal, caller: ProposalCaller): Promise<ProposeAnswer> {
     const link = this.#link(replica, proposal.wait_ms);
     if (link.call === undefined || !isRecent(link.startedAt, WAIT_MS_MAX) || isUnbatched(link))
@@ -94,7 +104,10 @@ export class ProposalCoalescer {
   }
 }
 
-/** Queues a proposal. Resolves with its answer if another request sends it, or with `call` if this request must send the next batch. */
+/**
+ * Queues a proposal. Resolves with its response if another request sends it, or with `call` if this request
+ * must send the next batch.
+ */
 async function untilNextCall(
   { waiting }: Link,
   proposal: Proposal,
@@ -102,7 +115,7 @@ async function untilNextCall(
 ): Promise<ProposeAnswer | "call"> {
   const { promise, resolve, reject } = Promise.withResolvers<ProposeAnswer | "call">();
   const isFirst = waiting.push({ ...proposal, resolve, reject }) === 1;
-  // The invocation stays alive, because any waiting request may have to make the next call.
+  // Keep the invocation alive, because any waiting request may have to make the next call.
   waitUntil(promise.catch(() => undefined));
   if (!isFirst) return promise;
   const timer = setTimeout(() => startNext(waiting), WAIT_MS_MAX);
@@ -123,7 +136,7 @@ function startNext(waiting: Waiting[]): void {
   next?.resolve("call");
 }
 
-/** Sends `own` in one batch with the waiting proposals, and returns the answer to `own`. */
+/** Sends `own` in one batch with the waiting proposals, and returns the response to `own`. */
 async function call(link: Link, own: Proposal, caller: ProposalCaller): Promise<ProposeAnswer> {
   const others = takeBatch(link);
   const isGone = hasGone(own);
@@ -171,7 +184,10 @@ async function send(
   throw new Error(`the replica responded to ${answers.length} of ${requests.length} proposals`);
 }
 
-/** Gives each waiting proposal its answer. If the caller's own proposal was sent too, its answer comes first and is skipped. */
+/**
+ * Delivers each waiting proposal's response. If the caller's own proposal was in the batch, its response
+ * comes first and is skipped.
+ */
 async function answerAll(waiting: readonly Waiting[], answers: Promise<Answers>): Promise<void> {
   try {
     const given = (await answers).slice(-waiting.length);
@@ -189,7 +205,10 @@ function isUnbatched({ unbatchedSince }: Link): boolean {
   return isRecent(unbatchedSince, UNBATCHED_MS);
 }
 
-/** Takes the proposals that fit in one call. Those whose client has gone are answered without a call. */
+/**
+ * Dequeues as many proposals as fit in one call. Those whose client has disconnected are failed without being
+ * sent.
+ */
 function takeBatch(link: Link): readonly Waiting[] {
   const { waiting } = link;
   let characters = 0;

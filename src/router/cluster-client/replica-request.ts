@@ -28,7 +28,7 @@ export async function observeOnce<What extends keyof Observations>(
     : answer;
 }
 
-/** The answer, or the problem to show to the client. */
+/** Converts an attempt's result to either its value or a problem for the client. */
 export function resultOf<Value>(replica: ReplicaName, answer: AttemptResult<Value>): Result<Value> {
   switch (answer.type) {
     case "answer":
@@ -45,8 +45,8 @@ export function resultOf<Value>(replica: ReplicaName, answer: AttemptResult<Valu
 }
 
 /**
- * Injects a fault for testing, and retries until the replica confirms it or the deadline passes. Even a reset can be confirmed, because the
- * replica answers before its instance ends.
+ * Injects a fault for testing, and retries until the replica confirms it or the deadline passes. Even a reset
+ * can be confirmed, because the replica responds before it shuts down.
  */
 export async function setFault(
   transport: Transport,

@@ -1,15 +1,18 @@
 /**
- * One router isolate's copy of the cluster's table of tokens, and the evidence that the copy is current. It does no I/O.
+ * A router isolate's cache of the cluster's token table, along with the evidence that it is up to date. This
+ * class does no I/O.
  *
- * The copy is *confirmed* as of an instant if it has every change that was committed before that instant. There are two kinds of
- * evidence, and each counts from the time at which the router asked:
+ * The cache is *confirmed* as of a point in time if it contains every change that was committed before then.
+ * There are two kinds of evidence, each dated from when the router sent its request:
  *
- * - The answer to a write or a linearizable read names the version of the table. A busy router gets these anyway.
- * - A majority of the voters say that their logs have no later change. A committed change is in the logs of a majority, so one of them
- *   would have it. This needs no leader, and wakes no idle group.
+ * - The response to a write or linearizable read reports the table's version. A busy router gets these for
+ *   free.
+ * - A quorum of voters reports that their logs contain no later change. Every committed change is in a
+ *   quorum's logs, so at least one of them would have it. This doesn't need a leader, and doesn't wake an
+ *   idle group.
  *
- * That a replica leads is no evidence, because an idle leader may have been replaced long ago. Nor is what a majority has applied,
- * because followers learn of a commit later.
+ * The leader's word alone isn't enough, because an idle leader may have been replaced long ago. Neither is a
+ * quorum's applied state, because followers learn about commits late.
  */
 import type { Leadership, ReplicaName, TokenTable, TokenVersion } from "../../protocol/rpc.ts";
 import type { TokenRecord } from "../../state-machine/token-records.ts";
@@ -17,12 +20,15 @@ import type { TokenRecord } from "../../state-machine/token-records.ts";
 const NEVER = Number.NEGATIVE_INFINITY;
 const EMPTY: TokenVersion = { founding_id: undefined, index: 0 };
 
-/** No change after this version was committed before `askedAt`, which is {@link NEVER} if too few replicas have answered. */
+/**
+ * Shows that no change newer than this version was committed before `askedAt`. That time is {@link NEVER} if
+ * too few replicas have responded.
+ */
 interface Evidence extends TokenVersion {
   readonly askedAt: number;
 }
 
-/** A replica has applied this version. */
+/** Evidence from a particular replica, which has applied this version. */
 interface Holder extends Evidence {
   readonly name: ReplicaName;
 }
@@ -33,8 +39,9 @@ interface Heard extends Holder {
 }
 
 /**
- * When a majority of the voters that `view` names were last asked. A replaced replica has the name of its successor, so identities count.
- * Older releases tell only names.
+ * Returns the latest time as of which we have responses from a quorum of the voters in `view`. We match
+ * voters by identity, because a replaced replica has the same name as its replacement. Older releases report
+ * only names.
  */
 function majorityAt(view: Leadership, answers: readonly Heard[]): number {
   const names = view.voters ?? view.members ?? [];
@@ -49,9 +56,11 @@ function majorityAt(view: Leadership, answers: readonly Heard[]): number {
 }
 
 export class TokenCopy {
-  /** The requests of the isolate share their questions to the replicas by these times (`token-questions.ts`). */
+  /**
+   * The state that lets concurrent requests share their queries to the replicas. See `token-questions.ts`.
+   */
   readonly question = { beganAt: NEVER, isOpen: false, failedAt: NEVER, loadingSince: NEVER };
-  /** Whether the copy has ever been compared with a replica's table. */
+  /** Whether the cache has ever been compared with a replica's table. */
   isLoaded = false;
   #version = EMPTY;
   #records: ReadonlyMap<string, TokenRecord> = new Map();
@@ -59,7 +68,7 @@ export class TokenCopy {
   #confirmedAt = NEVER;
   #isOutdated = false;
   readonly #heard = new Map<ReplicaName, Heard>();
-  /** When each replica that takes part in no group was last asked. */
+  /** The replicas that aren't part of any cluster, and when we last queried each. */
   readonly #withoutTable = new Map<ReplicaName, number>();
   #ofMajority: Evidence | undefined;
   #ofQuorumRound: Holder | undefined;
@@ -74,7 +83,8 @@ export class TokenCopy {
   }
 
   isConfirmedSince(instant: number): boolean {
-    // Evidence from the future means that the clock was set back, and its age is unknown.
+    // A confirmation in the future means that the clock was set back. We can't tell how old it is, so discard
+    // it.
     if (this.#confirmedAt > Date.now()) {
       this.#confirmedAt = NEVER;
       this.#forgetEvidence();
@@ -82,23 +92,29 @@ export class TokenCopy {
     return this.#confirmedAt >= instant;
   }
 
-  /** Whether a majority has answered questions of this time or later. The copy may still have to be loaded. */
+  /**
+   * Whether a quorum has responded to queries sent at or after `instant`. The table itself may still need to
+   * be downloaded.
+   */
   hasMajoritySince(instant: number): boolean {
     return (this.#ofMajority?.askedAt ?? NEVER) >= instant;
   }
 
-  /** Whether this replica has said since then that it has no table. */
+  /** Whether this replica reported having no token table, in response to a query sent at or after `since`. */
   hasNoTable(name: ReplicaName, since: number): boolean {
     return (this.#withoutTable.get(name) ?? NEVER) >= since;
   }
 
-  /** Takes the answer to a write or a linearizable read. */
+  /** Records the table version from the response to a write or linearizable read. */
   committed(name: ReplicaName, version: TokenVersion | undefined, askedAt: number): void {
     this.#ofQuorumRound = { ...(version ?? EMPTY), name, askedAt };
     this.#judge();
   }
 
-  /** Takes a replica's own status. A replica of an older release has no tokens. One without a term takes part in no group. */
+  /**
+   * Records a replica's status report. Older releases don't report tokens. A term of 0 means that the replica
+   * isn't part of any cluster.
+   */
   heard(seen: Leadership, askedAt: number): void {
     const { name, term, tokens = { ...EMPTY, logged: 0 } } = seen;
     if (term === 0) this.#withoutTable.set(name, askedAt);
@@ -107,21 +123,27 @@ export class TokenCopy {
     this.#heard.set(name, { founding_id, index, logged, name, askedAt, seen });
     const foundings = new Set(Array.from(this.#heard.values(), ({ founding_id }) => founding_id));
     if (foundings.size > 1) foundings.delete(undefined);
-    // A host of an earlier cluster may answer too. The cluster whose majority has answered last counts.
+    // A host from a previous cluster may respond too. Trust the cluster whose quorum responded most recently.
     this.#ofMajority = Array.from(foundings, (founding_id) => this.#evidenceOf(founding_id)).reduce((a, b) =>
       b.askedAt > a.askedAt || (b.askedAt === a.askedAt && b.index > a.index) ? b : a,
     );
     this.#judge();
   }
 
-  /** Of the replicas that have answered since then, the one with the newest table; undefined if none has answered. */
+  /**
+   * Returns the replica with the newest table among those that have responded since `instant`, or undefined
+   * if none has.
+   */
   newestSince(instant: number): { readonly name: ReplicaName; readonly isNewer: boolean } | undefined {
     const answers = [...this.#answersOf(this.#ofMajority?.founding_id), this.#ofQuorumRound ?? []].flat();
     const [newest] = answers.filter(({ askedAt }) => askedAt >= instant).sort((a, b) => b.index - a.index);
     return newest && { name: newest.name, isNewer: newest.index > this.#version.index };
   }
 
-  /** Applied changes are committed, so a newer table of the same cluster is always right to take. */
+  /**
+   * Replaces the cache with a newer table from the same cluster. That is always safe, because replicas apply
+   * only committed changes.
+   */
   load({ founding_id, index, records }: TokenTable): void {
     if (index <= this.#version.index || this.#isOfOtherCluster({ founding_id, index })) return;
     if (this.#version.index === 0) this.#confirmedAt = NEVER;
@@ -139,11 +161,13 @@ export class TokenCopy {
     const answers = this.#answersOf(founding_id);
     const own = this.#version.founding_id === founding_id ? this.#version.index : 0;
     const index = Math.max(own, ...answers.map((one) => one.index));
-    // A replica of an older release cannot see changes of tokens in its log.
+    // Count only replicas whose logs have no newer change. An older release can't recognize token changes in
+    // its log, so it counts only while the table is empty.
     const sure = answers.filter(
       ({ seen, logged }) => logged !== null && logged <= index && (seen.tokens !== undefined || index === 0),
     );
-    // Members change one at a time, so a majority of outdated voters has one that knows newer ones.
+    // Use the newest membership reported. Members change one at a time, so any quorum of an outdated
+    // membership includes a replica that knows of a newer one.
     const newest = Math.max(...answers.map(({ seen }) => seen.members_index ?? 0));
     const times = answers.flatMap(({ seen }) =>
       (seen.members_index ?? 0) === newest ? majorityAt(seen, sure) : [],
@@ -151,14 +175,18 @@ export class TokenCopy {
     return { founding_id, index, askedAt: Math.min(...times) };
   }
 
-  /** A table never becomes empty again, so an empty one is of another cluster too. */
+  /**
+   * Whether a version comes from a different cluster than the cache. That includes an empty table, because a
+   * cluster's table never becomes empty again.
+   */
   #isOfOtherCluster({ founding_id }: TokenVersion): boolean {
     return this.#version.index > 0 && founding_id !== this.#version.founding_id;
   }
 
   #judge(): void {
     const all = [this.#ofMajority, this.#ofQuorumRound].filter((one) => one !== undefined);
-    // An answer to a question from before the load may be older than the copy.
+    // Reset the cache if the cluster has changed. Ignore responses to queries sent before the last load,
+    // which may be older than the cache.
     if (all.some((one) => this.#isOfOtherCluster(one) && one.askedAt > this.#loadedAt)) {
       [this.#version, this.#records, this.#confirmedAt, this.isLoaded] = [EMPTY, new Map(), NEVER, false];
       this.#forgetEvidence();

@@ -1,6 +1,7 @@
 /**
- * One request's ways to bring the isolate's copy of the tokens up to date. Requests share their questions. As in `ObservationCache`, a
- * request polls for another one's answer, because the promise of a cancelled request never settles.
+ * Refreshes the isolate's token cache on behalf of one request. Concurrent requests share their queries. As
+ * in `ObservationCache`, they poll for each other's results, because a canceled request's promises never
+ * settle.
  */
 import type { Problem } from "../../api/problem.ts";
 import { sleep } from "../../protocol/sleep.ts";
@@ -9,13 +10,16 @@ import { type Found, type Group, type ProbeOptions, probeLeader } from "./find-l
 import { observeOnce } from "./replica-request.ts";
 import type { TokenCopy } from "./token-copy.ts";
 
-/** A copy decides who gets in for this long after its confirmation. */
+/** How long the cache can be used for authentication after it was last confirmed. */
 export const CONFIRMED_MS = 30_000;
-/** Unknown tokens cause at most one question in this time. */
+/** The minimum interval between queries triggered by unknown tokens. */
 const UNKNOWN_PERIOD_MS = 1_000;
-/** An unknown token has no other way in, so it waits for distant replicas almost as long as a client does. */
+/**
+ * How long to keep trying to refresh the cache for an unknown token. The request can't succeed otherwise, so
+ * we give distant replicas almost all of the client's timeout.
+ */
 const UNKNOWN_MS = 4_500;
-/** After a question without a majority, requests with known tokens go on without one for this long. */
+/** After a query fails to reach a quorum, requests with known tokens skip the query for this long. */
 const AFTER_FAILURE_MS = 5_000;
 const REUSE_MS = 20_000;
 const POLL_MS = 20;
@@ -32,7 +36,10 @@ export interface TokenQuestionsOptions {
 export class TokenQuestions {
   readonly copy: TokenCopy;
   readonly #options: TokenQuestionsOptions;
-  /** This request's last probe. Its handler may need the same, and each call is billed. */
+  /**
+   * This request's last probe. We keep it because the route handler may need the same probe, and every call
+   * is billed.
+   */
   #probe: { readonly beganAt: number; readonly found: Promise<Found | undefined> } | undefined;
   #reusesSince = 0;
 
@@ -45,7 +52,7 @@ export class TokenQuestions {
     return this.copy.isConfirmedSince(Date.now() - CONFIRMED_MS) && !this.copy.isOutdated;
   }
 
-  /** Returns the probe that this request has just made, once. */
+  /** Returns and clears this request's last probe, if it is still recent. */
   takeProbe(): Promise<Found | undefined> | undefined {
     const probe = this.#probe;
     this.#probe = undefined;
@@ -54,7 +61,7 @@ export class TokenQuestions {
       : undefined;
   }
 
-  /** Asks the replicas unless the copy is confirmed. It may remain unconfirmed. */
+  /** Queries the replicas if the cache isn't confirmed. It may still be unconfirmed afterward. */
   async renew(): Promise<void> {
     const { question } = this.copy;
     const { timeout_ms } = this.#options.probe;
@@ -70,8 +77,9 @@ export class TokenQuestions {
   }
 
   /**
-   * Returns whether the copy has all changes that were committed before this call.
-   * @param isEnough ends the wait early
+   * Tries to refresh the cache, and returns whether it now has every change that was committed before this
+   * call.
+   * @param isEnough Return true from this to stop waiting early.
    */
   async catchUp(isEnough: () => boolean = () => false): Promise<boolean> {
     const { copy, probe } = this.#options;
@@ -83,24 +91,32 @@ export class TokenQuestions {
     return copy.isConfirmedSince(began);
   }
 
-  /** Confirms the copy through the leader, for a router that does not hear a majority itself. Only a valid token may cause this. */
+  /**
+   * Confirms the cache through the leader, for when this router can't reach a quorum itself. Call it only for
+   * a valid token.
+   */
   async askLeader(isEnough = (): boolean => this.isConfirmed): Promise<Problem | undefined> {
     const began = Date.now();
     let answer: { readonly failure: Problem | undefined } | undefined;
     const reading = this.#options.read().then((failure) => {
       answer = { failure };
     });
-    // Distant replicas may still answer the question before, which is sooner.
+    // Keep checking while we wait, because late responses to the previous probe may confirm the cache first.
     while (answer === undefined && !isEnough()) await Promise.race([reading, sleep(UNKNOWN_POLL_MS)]);
     await this.#load(began);
     return answer?.failure;
   }
 
-  /** @param since a distant replica may still answer an earlier question of this request, which counts too */
+  /**
+   * Probes the replicas, and downloads the table if it has changed.
+   * @param since Responses to any query sent since this time count, including late ones from distant
+   *   replicas.
+   */
   async #ask(since: number, timeout_ms: number): Promise<void> {
     const { copy, group, probe } = this.#options;
     const beganAt = Date.now();
-    // A probe reuses the open calls of its request. In a stream, these may be from an outage that is long over.
+    // Probes reuse the request's in-flight calls. Discard old ones, because in a long-lived stream they may
+    // date from an outage that ended long ago.
     if (!isRecent(this.#reusesSince, REUSE_MS)) {
       if (this.#reusesSince > 0) group.openProbes.clear();
       this.#reusesSince = beganAt;
@@ -116,10 +132,13 @@ export class TokenQuestions {
     copy.question.failedAt = copy.isConfirmedSince(since) ? Number.NEGATIVE_INFINITY : Date.now();
   }
 
-  /** Also without a majority: a host's own replica may know of a revocation. */
+  /**
+   * Downloads the newest table that any replica has reported. We do this even without a quorum, because the
+   * local replica may know of a revocation.
+   */
   async #load(since: number): Promise<void> {
     const { copy, group, probe } = this.#options;
-    // The table can have 2 MB, so only one request downloads it.
+    // The table can be 2 MB, so only one request downloads it while the others wait.
     const began = Date.now();
     while (copy.newestSince(since)?.isNewer && isRecent(copy.question.loadingSince, UNKNOWN_MS)) {
       if (!isRecent(began, UNKNOWN_MS)) return;

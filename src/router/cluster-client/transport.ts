@@ -1,6 +1,6 @@
 /**
- * The interface through which the router calls replicas, and its implementation on stubs, which lead to Durable Objects or to
- * other hosts. Tests replace it to simulate a network.
+ * The interface that the router uses to call replicas, and an implementation based on stubs for Durable
+ * Objects and remote hosts. Tests substitute their own to simulate a network.
  */
 
 import type { JsonText } from "../../protocol/json-text.ts";
@@ -15,7 +15,7 @@ export interface CallOptions {
   readonly location_hint?: string | undefined;
   /** Overrides the address that the group has recorded for the replica. */
   readonly address?: string | undefined;
-  /** Is told the length of an answer from another host when its first bytes are here. */
+  /** Called with the size of a response from another host as soon as it starts to arrive. */
   readonly arriving?: (bytes: number) => void;
 }
 
@@ -33,11 +33,18 @@ export interface Transport {
     request: JsonText<ReplicaStreams[Path]["request"]>,
     signal: AbortSignal,
   ): Promise<Response>;
-  /** Opens a WebSocket. The response has the status 101 and the socket, or a body with the reason for the refusal. */
+  /**
+   * Opens a WebSocket. On success, the response has status 101 and the socket. Otherwise its body explains
+   * the rejection.
+   */
   open(replica: ReplicaName, path: string, signal: AbortSignal): Promise<Response>;
 }
 
-/** @param membership is given on a host, where each call to another host depends on it */
+/**
+ * Creates the production transport.
+ * @param membership Set when self-hosted. Each call to another host first checks that it still lists us as a
+ *   member.
+ */
 export function routerTransport(getStub: GetStub<ReplicaStub>, membership?: HostMembership): Transport {
   async function fetchFrom(
     replica: ReplicaName,
@@ -60,7 +67,8 @@ export function routerTransport(getStub: GetStub<ReplicaStub>, membership?: Host
         stub instanceof RemoteReplica
           ? stub.ask(path, request, request_id, arriving)
           : stub.ask(path, request, request_id);
-      // The search for a new leader must not take a second round trip, so an observation is sent at once. A refusal discards its answer.
+      // Send status queries in parallel with the membership check, so that finding a new leader takes only
+      // one round trip. If the check fails, we discard the response.
       const early = membership && path === "/observe" ? call() : undefined;
       early?.catch(() => {});
       const refusal = membership && (await membership.refusalAt(replica, stub));

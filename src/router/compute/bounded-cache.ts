@@ -1,4 +1,4 @@
-/** A map that drops its least recently used entries above a size in bytes. */
+/** An LRU cache with a size limit in bytes. */
 export class BoundedCache<Value> {
   readonly #bytes_max: number;
   /** The least recently used entry comes first. */
@@ -30,7 +30,7 @@ export class BoundedCache<Value> {
     }
   }
 
-  /** Returns the value that the key had. */
+  /** Removes an entry and returns its value. */
   delete(key: string): Value | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;

@@ -1,7 +1,7 @@
 /**
- * The circuits for which tasks can be submitted: those in the code, and those that operators registered. This isolate reads a
- * registered circuit once and keeps it with its prepared key, because a name never changes its meaning. Whether the circuit
- * still takes tasks is checked when a submission is applied.
+ * Looks up the circuits that tasks can use, both built-in and registered. A name always refers to the same
+ * circuit, so each isolate reads a registered circuit once and caches it with its prepared key. The state
+ * machine checks whether the circuit still accepts tasks when it applies a submission.
  */
 
 import * as z from "zod";
@@ -24,30 +24,33 @@ import type { CircuitView } from "../../state-machine/views.ts";
 import type { Cluster } from "../cluster-client/cluster-client.ts";
 import { BoundedCache } from "./bounded-cache.ts";
 
-/** What a proof of a task must state, as the task stores it. */
+/** The statement that a task's proof must match, in its stored form. */
 export type TaskStatement = Pick<
   SubmittedTask,
   "public_inputs" | "merkle_root" | "context" | "expected_values" | "verified"
 >;
 
-/** Built-in circuits add nothing to `valid`: their tasks have all signals. */
+/**
+ * The result of verifying a proof. Built-in circuits return only `valid`, because their tasks already contain
+ * all the signals.
+ */
 export type ProofVerdict = Judged<Partial<Accepted>>;
 
-/** A circuit as the routes of tasks and leases need it. */
+/** The common interface that the task and lease routes use for built-in and registered circuits. */
 export interface TaskCircuit
   extends Pick<
     Circuit,
     "name" | "circuit_type" | "vk_hash" | "verifying_key" | "input" | "quick" | "contradiction"
   > {
   readonly registered?: true;
-  /** What a worker must announce to get its tasks. */
+  /** The capability that a worker must advertise to receive this circuit's tasks. */
   readonly capability?: string | undefined;
-  /** Each task must bring the file `witness`. */
+  /** Whether each task must supply a file named `witness`. */
   readonly witness_only?: boolean;
   readonly signal_count: number;
-  /** The JSON of a registered key, which may have fields that verification does not use. */
+  /** The size of a registered key's JSON, including any fields that verification doesn't use. */
   readonly key_bytes: number;
-  /** What makes two submissions the same task, if this is not all of the input. */
+  /** Returns the part of an input that duplicate detection compares. By default, that is the entire input. */
   content?(input: CanonicalInput): CanonicalInput;
   statement(
     task: Parameters<Circuit["statement"]>[0],
@@ -59,20 +62,28 @@ export interface TaskCircuit
   ): Steps<ProofVerdict>;
 }
 
-/** Memory for a prepared key besides its text, and for each of its signals. */
+/**
+ * The estimated memory use of a prepared key, on top of its JSON: a fixed amount, plus an amount per signal.
+ */
 const KEY_BYTES = 130_000;
 const KEY_BYTES_PER_SIGNAL = 450;
-/** Registered circuits in this isolate. */
+/** This isolate's cache of registered circuits. */
 const prepared = new BoundedCache<TaskCircuit>(8_000_000);
-/** A batch holds its circuits also after the cache has dropped them. This is room for 500 keys of 256 signals. */
+/**
+ * Limits the total size of the keys in one batch, which keeps them in memory even after they are evicted from
+ * the cache. This allows 500 keys with 256 signals each.
+ */
 const BATCH_KEY_BYTES_MAX = 24_000_000;
 
 /** The size of a signal in the JSON of a task. */
 const SIGNAL_BYTES = 80;
-/** Up to this number, signals count as part of the fixed size of a task. */
+/** Up to this many signals are treated as part of a task's fixed overhead. */
 const FEW_SIGNALS = 256;
 
-/** The room for the signals of a task. They can be far larger than its input, so limits in bytes count them with it. */
+/**
+ * Estimates the size of a task's signals. They can be far larger than its input, so they count toward the
+ * same size limits.
+ */
 export function statementBytes({ signal_count }: TaskCircuit): number {
   return signal_count > FEW_SIGNALS ? signal_count * SIGNAL_BYTES : 0;
 }
@@ -100,7 +111,7 @@ export async function circuitNamed(
   if (known !== undefined) return { ok: true, value: known };
   const found = await readCircuit(cluster, name);
   if (!found.ok) return found;
-  // Requests that read it at the same time share one prepared key.
+  // Check the cache again, so that concurrent requests share one prepared key.
   const value = prepared.get(name) ?? found.value;
   prepared.set(name, value, KEY_BYTES + value.key_bytes + KEY_BYTES_PER_SIGNAL * value.signal_count);
   return { ok: true, value };
@@ -135,7 +146,10 @@ export async function circuitsNamed(
   return found;
 }
 
-/** Any replica can answer. Only a circuit that it does not know needs a linearizable read. */
+/**
+ * Reads a registered circuit. We try a stale read first, and use a linearizable one only if that replica
+ * doesn't know the circuit.
+ */
 async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskCircuit>> {
   if (!identifier.safeParse(name).success) return unknown(name);
   for (const consistency of ["stale", "linearizable"] as const) {
@@ -143,7 +157,7 @@ async function readCircuit(cluster: Cluster, name: string): Promise<Result<TaskC
     if (!read.ok) return read;
     const { result: circuit } = read.value;
     if (circuit?.definition !== undefined) {
-      // A proof that this router cannot verify is not invalid: its pool sends it again.
+      // A missing verifier doesn't make a proof invalid, so return an error that the pool will retry.
       const unavailable = systemNamed(String(circuit.definition.system))?.unavailable?.();
       if (unavailable !== undefined) return { ok: false, problem: problem("not-available", unavailable) };
       return { ok: true, value: registeredCircuit(circuit) };

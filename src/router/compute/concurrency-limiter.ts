@@ -1,10 +1,10 @@
 /**
- * Limits how many long computations run at the same time, and yields to the event loop after each step. Otherwise a long
- * computation could block a replica on the same thread until the others elect a new leader.
+ * Limits how many long computations run concurrently, and yields to the event loop after each step. Otherwise
+ * a computation could block a replica on the same thread for long enough to trigger an election.
  *
- * A request that frees a slot wakes all whose work it has done, and of the others the one that has waited longest. The runtime
- * drops a request whose client disconnects, so nobody relies on that: a waiting request also polls, and a slot without progress is
- * free after some time.
+ * When a request releases its slot, it wakes every waiter whose work it has already done in a batch, plus the
+ * oldest remaining waiter. We can't rely on that alone, because the runtime drops a request when its client
+ * disconnects. So waiters also poll, and a slot that makes no progress is eventually reclaimed.
  */
 
 import { type Problem, problem } from "../../api/problem.ts";
@@ -31,7 +31,7 @@ interface Slot {
 interface Waiter {
   readonly isDecided: IsDecided;
   readonly deadline: number;
-  /** This is undefined unless the waiter sleeps. */
+  /** Wakes the waiter. Only set while it is sleeping. */
   wake: (() => void) | undefined;
 }
 
@@ -40,7 +40,7 @@ export class ConcurrencyLimiter {
   #slots: readonly Slot[] = [];
   /** The oldest waiter comes first. One that is woken and finds no slot keeps its place. */
   readonly #waiting = new Set<Waiter>();
-  /** By this time each waiter has polled again, unless it was abandoned. */
+  /** The time by which every waiter will have polled again, unless its request was dropped. */
   #polledBy = 0;
 
   constructor(max: number) {
@@ -67,7 +67,10 @@ export class ConcurrencyLimiter {
     }
   }
 
-  /** The proofs of a batch go on together, so that they share one write to the log. */
+  /**
+   * Wakes the waiters that can proceed. All proofs in a verified batch resume together, so that they share
+   * one log write.
+   */
   #wake(): void {
     const now = Date.now();
     let free = this.#max - this.#slots.length;
@@ -99,7 +102,7 @@ export class ConcurrencyLimiter {
         if (now + pause_ms >= waiter.deadline) return undefined;
         this.#waiting.add(waiter);
         this.#polledBy = Math.max(this.#polledBy, now + pause_ms);
-        // A timer can be cleared only by its own request.
+        // The waiter clears the timer itself, because only the request that set a timer can clear it.
         clearTimeout(
           await new Promise<ReturnType<typeof setTimeout>>((resolve) => {
             const timer = setTimeout(() => resolve(timer), pause_ms);

@@ -4,7 +4,7 @@ import { bytesToHex } from "@noble/hashes/utils.js";
 import { ExactNumber, writeExactJson } from "../../proofs/exact-numbers.ts";
 
 const encoder = new TextEncoder();
-/** Up to this size, hashing in JavaScript costs less than a call of the runtime's function. */
+/** Up to this size, hashing in JavaScript is cheaper than calling `crypto.subtle`. */
 const FEW_BYTES = 1_024;
 
 export async function sha256Hex(data: Uint8Array | string): Promise<string> {
@@ -22,8 +22,9 @@ export function equalDigests(a: string, b: string): boolean {
 }
 
 /**
- * Compact JSON with sorted keys: equal values give equal text. Keys that are whole numbers come first, unlike in the function of the
- * same name for verifying keys. Stored digests depend on this order, so it must stay.
+ * Serializes a value as compact JSON with sorted keys, so that equal values produce identical text. Integer
+ * keys come first, unlike in the function of the same name for verifying keys. Don't change this order,
+ * because stored digests depend on it.
  */
 export function canonicalJson(value: unknown): string {
   return writeExactJson(withSortedKeys(value));

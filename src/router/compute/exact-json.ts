@@ -1,4 +1,4 @@
-/** Events and operations are returned with their numbers spelt as they were sent: `1.50` stays `1.50`. */
+/** Preserves how numbers were written in events and operations, so that `1.50` is returned as `1.50`. */
 
 import { withExactNumbers, writeExactJson } from "../../proofs/exact-numbers.ts";
 import { isNestedUpTo } from "../../proofs/systems/fields.ts";
@@ -8,7 +8,10 @@ export const NESTING_MAX = 1_000;
 
 interface ExactJson {
   readonly value: unknown;
-  /** A part of the value as JSON text; undefined if it is nested more deeply than {@link NESTING_MAX}. */
+  /**
+   * Serializes part of the value. Returns undefined if it is nested more than {@link NESTING_MAX} levels
+   * deep.
+   */
   text(part: unknown, write?: (part: unknown) => string): string | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** Adds hash and size to files that a request names by their ids. The state machine checks each of them again. */
+/**
+ * Fills in the hash and size of files that a request references by ID. The state machine validates each
+ * reference again.
+ */
 import type { Result } from "../../api/problem.ts";
 import { invalid } from "../../api/validation.ts";
 import type { CircuitDefinition } from "../../proofs/registered/index.ts";
@@ -15,7 +18,10 @@ export type Contents = ReadonlyMap<string, FileContent>;
 
 const NONE = { ok: true, value: new Map() } as const;
 
-/** Unknown ids are not refused here: a repeated request gets its first answer, also if its files are gone by now. */
+/**
+ * Looks up the hash and size of each referenced file. Unknown IDs aren't rejected here, because a retried
+ * request must get its original response even if its files have since been deleted.
+ */
 export async function contentsOf(
   context: RequestContext,
   named: readonly (Named<object> | undefined)[],
@@ -27,7 +33,7 @@ export async function contentsOf(
   if (!store.ok) return store;
   const read = await context.cluster.read({ type: "nameable-files", file_ids }, "linearizable");
   if (!read.ok) return read;
-  // A replica with older code answers with nothing.
+  // A replica that runs an older release returns no result for this query.
   return {
     ok: true,
     value: new Map(read.value.result?.map(({ file_id, ...content }) => [file_id, content])),
@@ -51,7 +57,10 @@ function filled<File extends FileContent>(
   return { ok: true, value: all };
 }
 
-/** Names and hashes count for duplicates; ids and URLs do not. */
+/**
+ * Fills in a task's files and adds them to its content hash. Duplicate detection compares their names and
+ * hashes, but not their IDs or URLs.
+ */
 export async function taskWithFiles(task: NewTask, contents: Contents): Promise<Result<NewTask>> {
   if (task.files === undefined) return { ok: true, value: task };
   const files = filled(task.files, contents, "files");
@@ -61,7 +70,10 @@ export async function taskWithFiles(task: NewTask, contents: Contents): Promise<
   return { ok: true, value: { ...task, files: files.value, content_hash } };
 }
 
-/** Every artifact has a URL: pools that know no file ids can use it where no token is needed. */
+/**
+ * Fills in a definition's artifacts. Each one also gets a URL, so that pools that don't support file IDs can
+ * still download it if no token is required.
+ */
 export async function definitionWithFiles(
   context: RequestContext,
   definition: CircuitDefinition,

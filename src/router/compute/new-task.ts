@@ -42,7 +42,10 @@ export interface TaskWithStatement extends TaskRequest {
   readonly warnings: readonly string[];
 }
 
-/** Does not wait for other computations if the first step is the only one, as for small inputs. */
+/**
+ * Runs the first step immediately, and waits for the limiter only if there are more. Small inputs finish in
+ * one step.
+ */
 export async function runSmallAtOnce<Value>(steps: Steps<Value>, deadline: number): Promise<Computed<Value>> {
   const first = steps.next();
   return first.done ? { type: "result", value: first.value } : statements.run(steps, deadline);
@@ -57,7 +60,10 @@ function missingWitness({ circuit, options }: TaskRequest): Contradiction | unde
   };
 }
 
-/** Fails if the input contradicts itself, for example if a value is not in the tree that it should be in. */
+/**
+ * Assigns a task its ID and computes its statement. Fails if the input can't be proved, for example because a
+ * Merkle path is wrong.
+ */
 export function* computeStatement(task: TaskRequest): Steps<Result<TaskWithStatement>> {
   const { circuit, input, pointer } = task;
   const contradiction = missingWitness(task) ?? (yield* circuit.contradiction(input));
@@ -77,21 +83,24 @@ export async function newTask(request: TaskWithStatement, defaultMaxAttempts: nu
   const text = canonicalJson(input);
   const content = circuit.content === undefined ? text : canonicalJson(circuit.content(input));
   const parents = options.after === undefined ? "" : `\nafter ${canonicalJson(options.after)}`;
-  // The prover of a registered circuit receives only `input`; what the client expects is part of the content.
+  // A registered circuit's prover receives only `input`, although the content hash also covers `expect`.
   const submitted = circuit.registered ? input.input : input;
-  // Replicas read their log and records with `JSON.parse`, which would round these numbers.
+  // Store an input with exact numbers as a string. Replicas read their log and records with `JSON.parse`,
+  // which would round them.
   const clear = hasExactNumbers(submitted) ? writeExactJson(submitted) : submitted;
   const sealed = circuit.registered && (input.sealed as Sealed | undefined);
   const proverInput = sealed
     ? ({
         troika_envelope: sealed.envelope,
         input: clear,
-        // A pool compares it with that of the envelope in the numbers of JavaScript. The statement has the exact ones.
+        // The pool compares this with the envelope's `expect` as plain JavaScript numbers. The statement
+        // keeps the exact values.
         ...withoutUndefined({ expect: replaceExactNumbers(input.expect, Number) }),
       } satisfies SealedInput)
     : clear;
   const { max_attempts = defaultMaxAttempts, ...given } = options;
-  // An option that the task lacks does not compile, so none reaches the log without its version (`TASK_FIELDS`).
+  // This fails to compile if an option isn't a task field, so no option can reach the log without a version
+  // in `TASK_FIELDS`.
   given satisfies { readonly [Name in keyof typeof given]: Name extends keyof NewTask ? unknown : never };
   return {
     task_id,

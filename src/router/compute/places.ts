@@ -1,6 +1,9 @@
-/** Limits how many requests hold a large buffer at a time. */
+/** A non-blocking semaphore that limits how many requests can hold a large buffer at once. */
 
-/** The runtime drops a request whose client disconnects, with its timers, and runs no `finally` for it. */
+/**
+ * A permit expires if it isn't renewed for this long. When a client disconnects, the runtime drops its
+ * request and timers without running `finally` blocks.
+ */
 const ABANDONED_MS = 30_000;
 
 export class Places {
@@ -11,7 +14,7 @@ export class Places {
     this.#max = max;
   }
 
-  /** Returns undefined, and does not begin the work, if all places are taken. */
+  /** Runs `work` if a permit is available. Otherwise returns undefined without starting it. */
   run<Value>(work: () => Promise<Value>): Promise<Value> | undefined {
     for (const other of this.#taken)
       if (Math.abs(Date.now() - other.renewed_at) > ABANDONED_MS) this.#taken.delete(other);

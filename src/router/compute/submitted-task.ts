@@ -21,7 +21,7 @@ import type { Options, TaskRequest } from "./new-task.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** A task as the request has it, before validation. */
+/** A task as it appears in the request, before validation. */
 export interface ReceivedTask {
   readonly value: unknown;
   /** `value` with exact numbers, which only the input of a registered circuit may have. */
@@ -31,11 +31,11 @@ export interface ReceivedTask {
 
 /** Where the parts of a task are in the request. */
 interface Layout {
-  /** The place of the task in the body, for the names of unknown fields. */
+  /** The task's path within the body, used when reporting unknown fields. */
   readonly path: readonly (string | number)[];
-  /** The schemas that together have all fields of the task. */
+  /** The schemas that together cover all of the task's fields. */
   readonly schemas: readonly z.ZodType[];
-  /** The value of `input`, if a built-in circuit has its fields there and not beside the options. */
+  /** Set if a built-in circuit's fields are nested under `input` instead of being next to the options. */
   readonly nested: { readonly input: unknown } | undefined;
   readonly options: Result<Options>;
 }
@@ -44,7 +44,7 @@ const builtInItem = batchItem.omit({ expect: true, sealed: true });
 const builtInBody = builtInItem.omit({ circuit: true });
 const registeredBody = submissionOptions.extend(registeredSubmission.shape);
 
-// A field without a row in the table does not compile, and neither does a row without a field.
+// These lines fail to compile unless `TASK_OPTIONS` and the schemas list the same fields.
 TASK_OPTIONS satisfies Record<keyof typeof registeredBody.shape | keyof typeof builtInBody.shape, unknown>;
 registeredBody.shape satisfies Record<OptionName, unknown>;
 batchItem.shape satisfies Record<OptionName, unknown>;
@@ -66,7 +66,11 @@ function sealingProblem(circuit: TaskCircuit, value: unknown): Problem | undefin
   return invalid([{ pointer: "/sealed", detail }]);
 }
 
-/** A name decides nothing, and programs sent one before it had a meaning, so a wrong one refuses no task. Go writes "" for none. */
+/**
+ * Drops an invalid task name with a warning instead of rejecting the task. Names are only labels, and clients
+ * were already sending this field before it had a meaning. An empty string gets no warning, because Go sends
+ * it for an unset name.
+ */
 function withFitName(submitted: ReceivedTask): ReceivedTask {
   const { value, warnings } = submitted;
   if (!isObject(value) || (value.name ?? null) === null) return submitted;
@@ -79,7 +83,7 @@ function withFitName(submitted: ReceivedTask): ReceivedTask {
   return { ...submitted, value: { ...value, name: undefined } };
 }
 
-/** With files, parents or an envelope, the input may be left out. */
+/** Defaults `input` to an empty object if the task has files, parents or an envelope. */
 function withDefaultInput(value: unknown): unknown {
   return isObject(value) && (value.files ?? value.after ?? value.sealed ?? null) !== null
     ? { ...value, input: value.input ?? {} }
@@ -87,8 +91,8 @@ function withDefaultInput(value: unknown): unknown {
 }
 
 /**
- * Drops the conditions on a program's output that are null, because a typed client sends all three and sets one. A signal that is
- * null stays, because it is a mistake.
+ * Drops null conditions from a zkVM task's `expect`, because typed clients send all three and set only one. A
+ * null signal is a mistake, so we leave it for validation to reject.
  */
 function expectOf({ circuit_type }: TaskCircuit, expect: unknown): unknown {
   if (!isObject(expect) || factsOf(circuit_type)?.states !== "public-values") return expect ?? undefined;
@@ -96,8 +100,8 @@ function expectOf({ circuit_type }: TaskCircuit, expect: unknown): unknown {
 }
 
 /**
- * Drops `expect` and `sealed` where they are empty, so that one type in a client serves all circuits. Signals keep an empty `expect`,
- * because it is part of their tasks' content.
+ * Drops empty `expect` and `sealed` fields, so that a client can use one request type for all circuits.
+ * Registered circuits with signals keep an empty `expect`, because it is part of their tasks' content hash.
  */
 function withoutEmptyFields({ registered, circuit_type }: TaskCircuit, value: unknown): unknown {
   if (!isObject(value) || (registered && factsOf(circuit_type)?.states === "signals")) return value;
@@ -124,13 +128,19 @@ function ownFields(circuit: TaskCircuit): readonly string[] {
   return own instanceof z.ZodObject ? Object.keys(own.shape) : [];
 }
 
-/** A built-in circuit takes its fields beside the options, or in `input`. */
+/**
+ * Whether a built-in circuit's fields are nested under `input`. They may also be at the top level, next to
+ * the options.
+ */
 function isWrapped(circuit: TaskCircuit, value: unknown): value is Fields {
   if (!isObject(value) || !isObject(value.input)) return false;
   return !ownFields(circuit).some((name) => Object.hasOwn(value, name));
 }
 
-/** Returns a problem if a built-in circuit's field is only in the place that is not read, where its default would replace it. */
+/**
+ * Rejects a built-in circuit's fields if they are split between `input` and the top level. We read only one
+ * of the two, so a field in the other would silently be replaced by its default.
+ */
 function misplacedProblem(circuit: TaskCircuit, value: unknown, isNested: boolean): Problem | undefined {
   if (circuit.registered || !isObject(value) || !isObject(value.input)) return undefined;
   const [read, ignored] = isNested ? [value.input, value] : [value, value.input];
@@ -211,7 +221,10 @@ function validTask(
   return { ok: true, value: { circuit, input: input.value, options: options.value, pointer } };
 }
 
-/** The body may repeat the circuit of the path, as an item of a batch names its own. */
+/**
+ * Removes the optional `circuit` field, which a body may include just like a batch item. It should match the
+ * circuit in the URL.
+ */
 function withoutCircuit({ name }: TaskCircuit, received: ReceivedTask): Result<ReceivedTask> {
   if (!isObject(received.value)) return { ok: true, value: received };
   const { circuit, ...value } = received.value;

@@ -18,7 +18,8 @@ export async function verify(
   cluster.extend(MS_PER_SIGNAL * circuit.signal_count);
   const began = Date.now();
   const steps = circuit.verify(proof, signals.given, signals.expected);
-  // The first step only reads the proof. From then on, the batch of another request can verify it.
+  // Run the first step, which only parses the proof, before queueing. That lets another request's batch
+  // verify it while we wait.
   const first = steps.next();
   const computed: Computed<ProofVerdict> = first.done
     ? { type: "result", value: first.value }

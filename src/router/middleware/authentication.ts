@@ -1,10 +1,15 @@
 /**
- * Decides whether a request's bearer token is valid. A secret is in `TROIKA_TOKENS`, in the cluster's table, or in both. Then the table
- * counts. Without the variable there are no tokens, and the table is ignored.
+ * Validates a request's bearer token. A secret can be in `TROIKA_TOKENS`, in the cluster's token table, or in
+ * both, in which case the table wins. If `TROIKA_TOKENS` isn't set, tokens are disabled and the table is
+ * ignored.
  *
- * A token ends everywhere within 40 s: the router's copy of the table is at most 30 s old at a check, a check holds for 5 s, and a call
- * takes less than 5 s. A longer call is checked again when it ends. While the copy cannot be confirmed, calls that need no quorum are still
- * allowed: with a secret of the variable alone without a limit, and with a stored one for an hour. All other requests get 503, and not 401.
+ * A revocation takes effect everywhere within 40 s: the router's token cache is at most 30 s old when we
+ * check it, a check is valid for 5 s, and a call takes less than 5 s. Longer calls are checked again when
+ * they return.
+ *
+ * If the cache can't be confirmed, we still allow calls that don't need a quorum: indefinitely for a secret
+ * that is only in `TROIKA_TOKENS`, and for an hour for one in the table. All other requests receive 503
+ * instead of 401.
  */
 import { type Problem, problem, type Result } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
@@ -44,7 +49,10 @@ type Lookup =
   | { readonly type: "refused"; readonly problem: Problem }
   | { readonly type: "unknown" };
 
-/** The hashes of the request's secret: as it is, and as an entry with newer rights has it. */
+/**
+ * The two hashes under which a secret may be listed: the plain one, and the one for entries with the newer
+ * `circuits` or `backup` fields.
+ */
 type Hashes = readonly [plain: string, restricted: string];
 
 /** The entries of `TROIKA_TOKENS`; undefined if there are none. */
@@ -94,11 +102,12 @@ function verdictOf(secret: TokenSecret & { readonly ended?: true }, is_stored: b
 
 function inVariable(hashes: Hashes, entries: readonly TokenEntry[]): Lookup {
   for (const [form, hash] of hashes.entries()) {
-    // Every entry is compared, so that the time does not depend on which one matches.
+    // Compare every entry, so that timing doesn't reveal which one matched.
     const entry = entries.filter(({ sha256 }) => equalDigests(hash, sha256)).at(-1);
     if (entry === undefined) continue;
     if (hasNewerRights(entry) === (form === 1)) return verdictOf(secretOf(entry), false);
-    // The command `token` of an older release drops the newer fields of all entries. That must not widen a token's rights.
+    // An older release's `troika token` strips the newer fields from all entries. Reject such a token, so
+    // that this can't widen its permissions.
     const detail = `the circuits or backup field of the token ${entry.name} was added or removed after it was created; recreate it with \`troika token\``;
     return { type: "refused", problem: unauthorized(detail) };
   }
@@ -111,7 +120,10 @@ function lookUp(hashes: Hashes, entries: readonly TokenEntry[], configuration: C
   return stored.find(({ type }) => type === "refused") ?? stored[0] ?? inVariable(hashes, entries);
 }
 
-/** Whether the request has a valid token, as far as this router knows. It asks no replica, so it must only decide on limits. */
+/**
+ * Checks a request's token against local state only, without contacting a replica. Use it to choose limits,
+ * and never to grant access.
+ */
 export async function seemsAuthenticated(request: Request, configuration: Configuration): Promise<boolean> {
   const entries = await variableTokens(configuration);
   if (entries === undefined) return refusalWithoutTokens(request, configuration) === undefined;
@@ -134,7 +146,7 @@ export const WITHOUT_TOKEN: Authenticated = {
 
 type Valid = Extract<Lookup, { readonly type: "valid" }>;
 
-/** The checks of one request's token. */
+/** Checks and rechecks one request's token. */
 class TokenCheck {
   readonly #hashes: Hashes;
   readonly #configuration: Configuration;
@@ -147,7 +159,10 @@ class TokenCheck {
     this.#questions = questions;
   }
 
-  /** @param mayBeStale tells whether the request can do without a quorum, with such a token */
+  /**
+   * Validates the token, refreshing the cache if necessary.
+   * @param mayBeStale Returns whether a request with this token may proceed without a quorum.
+   */
   async check(mayBeStale: (valid: Valid) => boolean): Promise<Result<Valid>> {
     const questions = this.#questions;
     const entries = (await variableTokens(this.#configuration)) ?? [];
@@ -196,8 +211,9 @@ class TokenCheck {
   }
 
   /**
-   * No replica has shown its table, but one has answered a stale read now. Its table may have revoked the token. A second cluster that
-   * has stopped shows none, and still exports its data.
+   * Handles a replica that served a stale read before we could load any replica's token table. Its table may
+   * have revoked the token, so we try to load it now. We also accept a report that it has no table, because a
+   * duplicate cluster that has stopped itself reports none but must still export its data.
    */
   async #checkAfterSilence(replica: string): Promise<Problem | undefined> {
     const { copy } = this.#questions;
@@ -212,7 +228,10 @@ class TokenCheck {
   }
 }
 
-/** @param reads whether the request only reads */
+/**
+ * Authenticates a request, and returns a guard that can recheck its token later.
+ * @param reads Whether the request is read-only.
+ */
 export async function authenticate(
   request: Request,
   configuration: Configuration,
@@ -227,7 +246,7 @@ export async function authenticate(
   const hashes = await hashesOf(request);
   if (!hashes.ok) return hashes;
   const token = new TokenCheck(hashes.value, configuration, questions);
-  // Each call that needs a quorum is checked again.
+  // This first check may pass without a quorum, because every call that needs one checks the token again.
   const checked = await token.check(({ is_stored }) => reads || !is_stored);
   if (!checked.ok) {
     const isUnexpanded =
@@ -255,7 +274,10 @@ export async function authenticate(
   };
 }
 
-/** Ends an endless answer when its token ends. Such an answer has a heartbeat every few seconds. */
+/**
+ * Closes a long-lived stream when its token expires or is revoked. We check on each chunk, which is often
+ * enough because streams send a heartbeat every few seconds.
+ */
 export function whileAuthenticated(
   response: Response,
   { credential, checkNow }: Guard,

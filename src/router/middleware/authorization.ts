@@ -1,4 +1,4 @@
-/** What a valid token may do, by its role and its limit to circuits. */
+/** Decides what a valid token may do, based on its role and any circuits to which it is limited. */
 import { type Problem, problem } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { ROLES, type Role } from "../../config/tokens.ts";
@@ -6,26 +6,30 @@ import { type Caller, mayUseCircuit } from "../../state-machine/owners.ts";
 import type { Access, Route } from "../route.ts";
 
 export interface Identity {
-  /** Name of the token; `-` without a token. */
+  /** The token's name, or `-` if there is no token. */
   readonly token: string;
-  /** Absent if no tokens are configured. Then all routes may be called. */
+  /** Undefined if no tokens are configured, in which case all routes are allowed. */
   readonly role?: Role;
   /** Patterns of the circuits to which the token is limited. */
   readonly circuits?: readonly string[];
 }
 
-/** The caller as the state machine needs it for ownership checks. */
+/** Converts an identity to the form that the state machine uses for ownership checks. */
 export function callerOf(
   { token, role, circuits }: Identity,
   { tenants }: Configuration,
 ): Caller | undefined {
   if (role === undefined) return undefined;
-  // A backup reads what an operator reads. Its role can write nothing but the report of a backup.
+  // The backup role can read everything that an operator can. The only thing that it can write is a backup
+  // report.
   if (role === "operator" || role === "backup") return { owner: token, operator: true };
   return { owner: token, ...(tenants === "separate" && { separate: true }), ...(circuits && { circuits }) };
 }
 
-/** Operators may call every route, because they could create tokens with the other roles anyway. */
+/**
+ * Whether a role may call a route. Operators may call all of them, because they could create a token with any
+ * other role anyway.
+ */
 export function mayCall(access: Access, role: Role | undefined): boolean {
   if (access === "writer" && (role === "submitter" || role === "prover")) return true;
   return (

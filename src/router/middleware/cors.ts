@@ -43,7 +43,10 @@ export function corsHeaders(
   };
 }
 
-/** This check is needed in addition to the CORS headers, because browsers send a simple POST without a preflight request. */
+/**
+ * Rejects writes from untrusted web pages. CORS headers alone aren't enough, because browsers send simple
+ * POSTs without a preflight request.
+ */
 export function originProblem(
   request: Request,
   configuration: Pick<Configuration, "tokens">,

@@ -7,9 +7,12 @@ import { isLoopback } from "../../api/loopback.ts";
 import { type Problem, problem } from "../../api/problem.ts";
 import type { Configuration } from "../../config/configuration.ts";
 
-/** Used if `RATE_LIMIT_PER_S` is not set. Loopback hosts then have no limit. */
+/**
+ * The rate limit if `RATE_LIMIT_PER_S` isn't set. In that case, requests to a loopback host aren't limited at
+ * all.
+ */
 const RATE_PER_S_DEFAULT = 500;
-/** The default burst is the number of requests for this time. */
+/** The default burst size, as a number of seconds' worth of requests. */
 const BURST_S = 2;
 /** Beyond this number, the least recently used bucket is deleted. It would soon be full again anyway. */
 const BUCKETS_MAX = 10_000;
@@ -58,7 +61,10 @@ export class RateLimit {
   }
 }
 
-/** For an IPv6 address, the /64 network: one client can use all of its 2^64 addresses. */
+/**
+ * Reduces an IPv6 address to its /64 network, because a single client can use any address in it. IPv4
+ * addresses are returned unchanged.
+ */
 function networkOf(address: string): string {
   if (!address.includes(":")) return address;
   const [head = "", tail] = address.split("::");

@@ -11,7 +11,7 @@ export const BODY_BYTES_MAX = 5 * MIB;
 export const ITEM_BYTES_MAX = MIB;
 const SMALL_BODY_BYTES_MAX = 256 * 1_024;
 const DISCARD_BYTES_MAX = 100 * MIB;
-/** Limit for the discarded body of a client that has no access. */
+/** How much of an unread body we drain for an unauthenticated client. */
 const ANONYMOUS_DISCARD_BYTES_MAX = MIB;
 
 export interface JsonBody {
@@ -59,7 +59,7 @@ export async function discardBody(request: Request, hasAccess: () => Promise<boo
 async function readBytes(request: Request, limit: number): Promise<Uint8Array | undefined> {
   const announced = request.headers.get("content-length");
   if (announced !== null) {
-    // The runtime accepts no more bytes than Content-Length says.
+    // We can trust Content-Length, because the runtime won't read past it.
     if (Number(announced) <= limit) return new Uint8Array(await request.arrayBuffer());
     await discardBody(request, async () => true);
     return undefined;
@@ -102,9 +102,9 @@ function parse(received: Uint8Array, limit: number): Result<JsonBody> {
 }
 
 /**
- * Reads a JSON body: 413 above `limit` bytes, 400 for invalid JSON.
+ * Reads a JSON body. Fails with 413 if it exceeds `limit` bytes, or with 400 if it isn't valid JSON.
  *
- * @param empty the value of an empty body; without it, an empty body is an error
+ * @param empty The value to use for an empty body. If omitted, an empty body is an error.
  */
 export async function readJson(
   request: Request,

@@ -2,13 +2,14 @@
 import { isLoopback } from "../../api/loopback.ts";
 import { type Configuration, LAUNCHER_HEADER } from "../../config/configuration.ts";
 
-/** The reason why the request is refused, or undefined if it is allowed. */
+/** Returns why the request must be rejected, or undefined if it is allowed. */
 export function refusalWithoutTokens(
   request: Request,
   { launcher_secret, hosts, addresses }: Pick<Configuration, "launcher_secret" | "hosts" | "addresses">,
 ): string | undefined {
   const address = hosts?.own === undefined ? undefined : addresses.get(hosts.own);
-  // On a host, the client chooses the hostname of a request. Cloudflare passes on only hostnames that lead to the Worker.
+  // When self-hosted, a client can spoof the request's hostname, so check the host's configured addresses.
+  // Cloudflare forwards only hostnames that route to the Worker.
   if ([hosts?.url, address].some((url) => url !== undefined && !isLoopback(new URL(url).hostname)))
     return "this host has no tokens, so it rejects all requests; add TROIKA_TOKENS to its variables.json";
   if (!isLoopback(new URL(request.url).hostname))

@@ -1,7 +1,7 @@
 /**
- * Cancels, retries or deletes all tasks that match a filter. The router first collects the ids of the matching tasks, then changes
- * them in many small log entries. The state machine checks each task again. Both steps end in time however long the history is,
- * and a cursor lets the next request go on.
+ * Cancels, retries or deletes all tasks that match a filter. The router first collects the matching task IDs,
+ * and then changes them in many small log entries, where the state machine checks each task again. Both
+ * phases have a time limit, however long the history is, and a cursor lets the next request continue.
  */
 import type { z } from "zod";
 import { FIRST_CURSOR } from "../../api/constants.ts";
@@ -18,11 +18,17 @@ import { warnOfDependents } from "./cancel-warning.ts";
 import { propose, requireRules } from "./requests.ts";
 
 const IDS_PER_READ = 5_000;
-/** After a page of a request with a cursor, the router pauses for as long as the page took, but no longer than this. */
+/**
+ * The maximum delay between pages for a request with a cursor. Up to this limit, we wait as long as the last
+ * page took.
+ */
 const PAUSE_MS_MAX = 25;
 /** Additional time for the request: counting and changing 10,000 tasks takes several seconds. */
 const BULK_MS = 20_000;
-/** How long a request searches: one that must count all matches, and one with a cursor. */
+/**
+ * The time limit for the search: `whole` if the request must count all matches, and `part` if it has a
+ * cursor.
+ */
 const SEARCH_MS = { whole: 17_000, part: 2_000 } as const;
 
 type Bulk = z.output<typeof bulkRequest>;
@@ -33,7 +39,7 @@ interface Matches {
   readonly others: number;
   /** The ids of the first {@link BULK_TASKS_MAX} matches. */
   readonly task_ids: readonly string[];
-  /** Where the tasks after these are; undefined if there are none. */
+  /** The cursor for the remaining tasks, or undefined if there are none. */
   readonly next_cursor: string | undefined;
 }
 
@@ -41,7 +47,10 @@ function conditionsOf({ filter: { status, ...rest } }: Bulk): TaskFilter {
   return withoutUndefined({ statuses: status && [status].flat(), ...rest });
 }
 
-/** With a cursor it stops when it has enough tasks or has searched long enough. Without one it counts all matches. */
+/**
+ * Finds the matching tasks. With a cursor, it stops once it has enough tasks or runs out of time. Without
+ * one, it counts all matches.
+ */
 async function findTasks(context: RequestContext, request: Bulk): Promise<Result<Matches>> {
   const conditions = conditionsOf(request);
   const countsAll = request.cursor === undefined;
@@ -56,7 +65,8 @@ async function findTasks(context: RequestContext, request: Bulk): Promise<Result
     const limit = Math.min(IDS_PER_READ, room || IDS_PER_READ);
     const page = { type: "changeable", action: request.action, limit } as const;
     const query = { ...page, ...conditions, ...withoutUndefined({ cursor }) };
-    // The first read has confirmed the leader. A round of the group for each page would take longer than the page.
+    // Only the first read confirms the leader with a quorum. Doing that for every page would take longer than
+    // reading the page.
     const read = await context.cluster.read(query, pages === 0 ? "linearizable" : "leader");
     if (!read.ok) return read;
     const { items, others: skipped = 0 } = read.value.result;
@@ -78,7 +88,7 @@ async function findTasks(context: RequestContext, request: Bulk): Promise<Result
   return { ok: true, value: { matched: found.size + beyond, others, task_ids: [...found], next_cursor } };
 }
 
-/** Ends early if the request has no time for another entry. */
+/** Applies the action in batches. Stops early if there isn't enough time left for another log entry. */
 async function changeTasks(
   context: RequestContext,
   action: Bulk["action"],
@@ -123,7 +133,8 @@ export const bulkRoutes: readonly Route[] = [
       "`cancel` applies to open tasks, `retry` to failed, canceled, expired and scheduled tasks, and `delete` to finished tasks. Tasks that belong to other tokens are skipped unless you have the operator role. For `cancel`, `warnings` reports how many dependent tasks fail as a result.\n\n" +
       `One request changes at most ${BULK_TASKS_MAX} tasks, so repeat it until \`remaining\` is 0. Each request first counts all matches, and returns 413 if that takes more than ${SEARCH_MS.whole / 1_000} seconds. To process one batch at a time instead, send \`cursor\`, and continue with each \`next_cursor\` until there is none.`,
     body: bulkRequest,
-    // A condition or safeguard that was meant to have a value would select more tasks.
+    // Treating an accidental null as absent would drop a condition or safeguard, and affect more tasks than
+    // intended.
     refusesNull: true,
     responses: { 200: { description: "How many tasks matched and were changed.", body: bulkDone } },
     problems: ["count-mismatch", "too-large", ...WRITE_PROBLEMS],

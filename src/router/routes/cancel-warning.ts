@@ -1,18 +1,25 @@
-/** A pipeline can share steps with the tasks that a bulk request cancels, and then fails with them. The answer says so. */
+/**
+ * Warns when a bulk cancellation would also fail other pipelines, because they share steps with the canceled
+ * tasks.
+ */
 import type { TaskFilter } from "../../protocol/rpc.ts";
 import type { RequestContext } from "../route.ts";
 
 const PARENTS_PER_READ = 2_000;
-/** After this time the count is given as a lower bound. */
+/** The time limit for counting. After that, we report a lower bound. */
 const COUNT_MS = 2_000;
 
-/** Whether a blocked task can be outside the filter only because it lacks the tag. */
+/** Whether the tag is the only condition in the filter that could exclude a blocked task. */
 function onlyTagExcludes({ tag, statuses, ...others }: TaskFilter): boolean {
   const takes_blocked = statuses?.includes("blocked") ?? true;
   return tag !== undefined && takes_blocked && Object.values(others).every((value) => value === undefined);
 }
 
-/** Must be called before the tasks are cancelled. A failed read ends the count, and not the request. */
+/**
+ * Adds a warning to the response if canceling these tasks would also fail dependent tasks outside the filter.
+ * Call it before canceling them. Counting is best effort: after a failed read or a timeout, the warning
+ * reports the dependents found so far as a lower bound.
+ */
 export async function warnOfDependents(
   context: RequestContext,
   { task_ids, filter }: { readonly task_ids: readonly string[]; readonly filter: TaskFilter },
@@ -23,7 +30,7 @@ export async function warnOfDependents(
   for (const until = Date.now() + COUNT_MS; unread.length > 0 && Date.now() < until; ) {
     const from = unread.slice(-PARENTS_PER_READ);
     const read = await context.cluster.read({ type: "dependents", from, filter }, "leader");
-    // A replica with older code answers with nothing.
+    // A replica that runs an older release returns no result for this query.
     if (!read.ok || read.value.result?.found === undefined) break;
     const { result } = read.value;
     const again = new Set(result.found.filter((task_id) => found.has(task_id)));

@@ -7,7 +7,11 @@ import { contentsOf } from "../compute/named-files.ts";
 import type { RequestContext } from "../route.ts";
 import { refusal } from "./requests.ts";
 
-/** Returns what the state machine would say against a retired circuit after the upgrade was finalized, which cannot be undone. */
+/**
+ * Checks whether re-registering a retired circuit would fail even after the upgrade is finalized, because one
+ * of its files is missing or the circuit limit has been reached. Finalizing is irreversible, so we return
+ * that error instead of asking the operator to finalize for nothing.
+ */
 export async function refusalAfterFinalizing(
   context: RequestContext,
   name: string,

@@ -1,4 +1,4 @@
-/** The available circuits, registration of circuits, and verification of proofs that belong to no task. */
+/** Routes for listing and managing circuits, and for verifying proofs that don't belong to a task. */
 
 import * as z from "zod";
 import {
@@ -47,7 +47,7 @@ const WITH_INPUTS = { inputs: true } as const;
 
 function renderBuiltIn(circuit: Circuit): BuiltInCircuit {
   const { name, circuit_type, description, vk_hash, setup, signals, input } = circuit;
-  // For an input that is changed when it is read, zod leaves the examples out.
+  // zod omits the examples from schemas that transform their input, so add them back.
   const { examples } = input.meta() ?? {};
   const input_schema = { ...z.toJSONSchema(input, { io: "input", unrepresentable: "any" }), examples };
   const statement = [...signals];
@@ -141,7 +141,8 @@ export const circuitRoutes: readonly Route[] = [
     handle: async (context, { params: { circuit: name }, query }) => {
       const builtIn = circuitsOf(context.configuration).get(name);
       if (builtIn !== undefined) {
-        // The key is part of the code, so the answer needs no leader, and wakes no idle cluster.
+        // The key is built in, so a stale read is enough. That needs no leader, and doesn't wake an idle
+        // cluster.
         const list = await context.cluster.read({ type: "circuits", limit: 1 }, "stale");
         const view = withPause(renderBuiltIn(builtIn), list.ok ? list.value.result.paused : undefined);
         return json(context, 200, { ...view, verifying_key: builtIn.verifying_key });
@@ -194,7 +195,8 @@ export const circuitRoutes: readonly Route[] = [
       const whole = await definitionWithFiles(context, body);
       if (!whole.ok) return whole.problem;
       const definition = whole.value;
-      // `circuits add --dry-run` sends a reserved name, so every check that depends on this deployment must come before.
+      // `circuits add --dry-run` deliberately sends a reserved name, so every deployment-specific check must
+      // come before this one.
       if (isReservedName(name))
         return problem(
           "circuit-exists",
@@ -223,7 +225,8 @@ export const circuitRoutes: readonly Route[] = [
       } as const;
       let put = await propose(context, command, "circuit-put");
       if (!put.ok && put.problem.code === "circuit-exists") {
-        // The record of a retired circuit has lost its digest, so the stored definition is compared here. It never changes.
+        // A retired circuit's record no longer has its digest, so compare against the stored definition,
+        // which never changes.
         const read = await context.cluster.read({ type: "circuit", name }, "linearizable");
         if (!read.ok) return read.problem;
         const before = read.value.result?.definition as typeof definition | undefined;

@@ -18,7 +18,10 @@ import { withoutWorkerIds } from "../tenant-metrics.ts";
 const CACHED_WITHOUT_TOKEN =
   "If tokens are configured, responses to unauthenticated requests may be up to one second old.";
 
-/** An autoscaler waits three seconds for the metrics. If the leader needs longer than this, the others are asked before it is again. */
+/**
+ * The timeout for the first attempt to fetch the leader's metrics. Autoscalers wait only three seconds, so
+ * after this we try the other replicas before retrying the leader.
+ */
 const METRICS_FIRST_MS = 800;
 
 const ENDPOINTS = [
@@ -40,8 +43,8 @@ const ENDPOINTS = [
 ] as const;
 
 /**
- * Under `/replicas/{id}`, the view of that replica. Otherwise the view of the leader, or of any replica that answers if there
- * is no leader.
+ * Fetches a status report from the leader, or from any responsive replica if there is no leader. Under
+ * `/replicas/{id}`, it queries only that replica.
  */
 export async function observe<What extends keyof Observations>(
   context: RequestContext,
@@ -52,7 +55,7 @@ export async function observe<What extends keyof Observations>(
   return observeFound(cluster, await cluster.leadership(), what);
 }
 
-/** Why the best-informed replica takes no part in a group; undefined if it does. */
+/** If the replica that the probe found isn't part of any cluster, returns the reason. */
 async function absenceOf(cluster: Cluster, found: Found | undefined): Promise<string | undefined> {
   if (found === undefined || found.term > 0) return undefined;
   const health = await cluster.observe(found.name, "health");
@@ -64,7 +67,8 @@ async function observeFound<What extends keyof Observations>(
   found: Found | undefined,
   what: What,
 ): Promise<Result<Observations[What]>> {
-  // A leader that is only named by others has not answered, and would take the time again.
+  // Start with the replica that responded to the probe. A leader that we only heard about from others didn't
+  // respond, and would probably time out again.
   const first = found === undefined ? [] : [found.name];
   const names = [...new Set([...first, ...cluster.names])];
   if (what === "metrics" && found !== undefined) {
@@ -81,7 +85,10 @@ async function observeFound<What extends keyof Observations>(
   return { ok: false, problem: failure ?? problem("no-leader", "no replica is responding") };
 }
 
-/** An idle replica calls itself healthy, because it does not notice that the others have failed. The router's probe does. */
+/**
+ * Returns the cluster's health. An idle replica doesn't notice when the others fail, so we override its
+ * status if the router's probe couldn't reach a quorum.
+ */
 async function clusterHealth(cluster: Cluster): Promise<Result<Observations["health"]>> {
   const found = await cluster.leadership();
   const view = await observeFound(cluster, found, "health");
@@ -122,7 +129,10 @@ const ready = createRoute({
   },
 });
 
-/** The location is relative, so that it also works under `/replicas/{id}`, with or without a slash at the end. */
+/**
+ * Redirects to the dashboard. The location is relative, so that it also works under `/replicas/{id}`, with or
+ * without a trailing slash.
+ */
 function toDashboard({ request }: RequestContext): Reply {
   const { pathname } = new URL(request.url);
   const location = `${pathname.slice(pathname.lastIndexOf("/") + 1)}/dashboard`.replace(/^\//, "");

@@ -25,7 +25,10 @@ import {
 } from "../route.ts";
 import { clientKey, propose, replayHeader, requestedWaitMs } from "./requests.ts";
 
-/** Adds `message` and `log_index` to every problem, so that it has the fields of a successful answer too. */
+/**
+ * Adds `message` and `log_index` to a route's errors, so that they have the same fields as its successful
+ * responses.
+ */
 function withAnswerFields(route: Route): Route {
   return {
     ...route,
@@ -37,7 +40,10 @@ function withAnswerFields(route: Route): Route {
   };
 }
 
-/** Browsers resume a stream with the same URL and the header `Last-Event-ID`, so the header has precedence. */
+/**
+ * Returns where to resume a stream. Browsers reconnect with the original URL and a `Last-Event-ID` header, so
+ * the header takes precedence.
+ */
 function resumePosition(context: RequestContext, after: string | undefined): Result<string | undefined> {
   const given = context.request.headers.get("last-event-id");
   if (given === null || given === "") return { ok: true, value: after };
@@ -127,7 +133,8 @@ export const eventRoutes: readonly Route[] = [
         ...(follow ? { follow } : {}),
       });
       if (!read.ok) return read.problem;
-      // The stream of one replica tells of that replica's partitions, so it needs no quorum.
+      // A single replica's stream reports that replica's partitions, so it must keep working without a
+      // quorum.
       const stale = consistency === "stale" || context.replica !== undefined;
       if (read.value instanceof Response)
         return forwardStream(follow ? whileAuthenticated(read.value, context.guard, stale) : read.value);

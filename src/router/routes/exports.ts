@@ -25,9 +25,11 @@ import {
 } from "../route.ts";
 import { outcomeOf, propose, requireRules } from "./requests.ts";
 
-/** A command has at most 1 MiB. Escaping can make its record longer. */
+/**
+ * The maximum length of an export line. A command is at most 1 MiB, but escaping can make its record longer.
+ */
 const LINE_CHARACTERS_MAX = 4 * 1_048_576;
-/** Limits of one call to the leader. */
+/** The maximum number of lines and characters to send to the leader in one call. */
 const CALL_LINES = 256;
 const CALL_CHARACTERS = 1_048_576;
 
@@ -35,15 +37,21 @@ const CALL_CHARACTERS = 1_048_576;
 class Import {
   readonly #context: RequestContext;
   export_id: string | undefined;
-  /** Number of lines that the cluster has imported, from all requests. Known after the first call. */
+  /**
+   * How many lines the cluster has imported, including those from earlier requests. We learn this from the
+   * first call.
+   */
   imported = 0;
   done = false;
   /** Number of the last line that was read. */
   #line: number;
-  /** Lines that were read but not sent, and the number of the first one. */
+  /** Lines that have been read but not yet sent. `#first` is the line number of the first one. */
   #pending: ExportLine[] = [];
   #first = 0;
-  /** The cluster is known to have these rules. A leader with older code would store fields that it does not know. */
+  /**
+   * The state machine version that we know the cluster supports. We check it because an older leader would
+   * store fields that it doesn't understand.
+   */
   #rules = 1;
   #characters = 0;
 

@@ -1,4 +1,4 @@
-/** Lists files, deletes them and ends their holds. */
+/** Routes for listing and deleting files, and for releasing holds on them. */
 
 import { LIST_LIMIT_MAX } from "../../api/fields.ts";
 import { fileId, fileList, fileListParameters, fileRelease } from "../../api/files.ts";

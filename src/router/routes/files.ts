@@ -1,4 +1,7 @@
-/** Uploads and downloads. The router passes bytes on as they come, and never holds a part in memory. */
+/**
+ * Routes for uploading and downloading files. The router streams the data, and never buffers an entire part
+ * in memory.
+ */
 
 import * as z from "zod";
 import { FILE_BYTES_MAX } from "../../api/constants.ts";
@@ -40,7 +43,10 @@ import { clientKey, propose, refusal } from "./requests.ts";
 const BYTES_TYPE = "application/octet-stream";
 const rawBytes = z.string().meta({ contentMediaType: BYTES_TYPE });
 const STORE_PROBLEMS = ["no-file-store", "file-not-found", "store-failed"] as const;
-/** Results must still fit when inputs have reached a limit, because only finished tasks release their inputs. */
+/**
+ * Provers may exceed the storage limits by this factor. Results must still fit when inputs have filled the
+ * quota, because tasks release their inputs only when they finish.
+ */
 const PROVERS_SHARE = 1.25;
 
 export interface Found {
@@ -60,12 +66,15 @@ export async function findFile(
   const query = { type: "file", file_id, use, prover: context.role === "prover" } as const;
   const read = await context.cluster.read(query, "linearizable");
   if (!read.ok) return read;
-  // A replica with older code answers with nothing.
+  // A replica that runs an older release returns no result for this query.
   const file = read.value.result;
   return file ? { ok: true, value: { store: store.value, file } } : unknown;
 }
 
-/** The time that the store takes does not count against the time for finding a leader. */
+/**
+ * Awaits a file store operation and converts its errors to problems. It then resets the request's deadline,
+ * so that a slow store doesn't use up the time for finding a leader.
+ */
 export async function stored<Value>(context: RequestContext, work: Promise<Value>): Promise<Result<Value>> {
   try {
     return { ok: true, value: await work };
@@ -113,7 +122,8 @@ async function openFile(
   const { file_id } = opened.value;
   const found = await findFile(context, file_id, "upload");
   const usable = found.ok ? await stored(context, withRoom(found.value)) : found;
-  // The client does not learn the id of a refused upload, so it cannot end the hold. The parts of an earlier attempt stay.
+  // Release the hold ourselves, because the client never learns the ID of a rejected upload. Keep any parts
+  // from an earlier attempt.
   if (!usable.ok && ["no-file-store", "file-limit"].includes(usable.problem.code)) {
     const keep_ms = file_id === file.file_id ? 0 : file_hold_ms;
     await propose(context, { type: "release-file", file_id, keep_ms }, "done");
@@ -121,14 +131,20 @@ async function openFile(
   return usable;
 }
 
-/** Refuses a file that cannot fit before its first parts fill the store. */
+/**
+ * Throws if the store doesn't have space for the file's missing parts, so that we fail before an upload fills
+ * the disk.
+ */
 async function withRoom({ store, file }: Found): Promise<Found> {
   const bytes = missingOf(file).reduce((sum, part) => sum + partLength(file, part), 0);
   if (bytes > 0) await store.requireRoom?.(bytes);
   return { store, file };
 }
 
-/** After an import without the bucket's backup, a record must not keep its owner from uploading the bytes again. */
+/**
+ * Whether a complete file's data is missing from the store, as happens after an import without the bucket's
+ * contents. The owner must then be allowed to upload it again.
+ */
 async function isLost({ store, file }: Found): Promise<boolean> {
   return file.state === "complete" && lacksPart(store, file);
 }
@@ -137,7 +153,10 @@ function missingOf({ parts }: FileRecord): readonly number[] {
   return parts.flatMap((tag, part) => (tag === "" ? part : []));
 }
 
-/** Undefined: the whole file. RFC 9110, section 14.2, allows ignoring several ranges and those that make no sense. */
+/**
+ * Parses the Range header. Returns undefined to send the entire file, which RFC 9110, section 14.2, allows
+ * for multiple or invalid ranges.
+ */
 function rangeOf({ headers }: Request, bytes: number, etag: string): ByteRange | Problem | undefined {
   const [, from = "", to = ""] = /^bytes=(\d*)-(\d*)$/i.exec(headers.get("range") ?? "") ?? [];
   if (from + to === "" || (headers.get("if-range") ?? etag) !== etag) return undefined;
@@ -232,7 +251,8 @@ export const fileRoutes: readonly Route[] = [
       const put = await stored(context, held ?? putPart(store, key, body as Bytes, bytes));
       if (!put.ok) return put.problem;
       const noted = await propose(context, { type: "put-file-part", file_id, part, tag }, "file");
-      // After any other problem the log may have the tag, so the object stays. It is deleted with the file.
+      // Delete the new object only if it was definitely rejected. After any other error its tag may be in the
+      // log, so it stays until the file is deleted.
       const isRefused = !noted.ok && ["file-complete", "file-not-found"].includes(noted.problem.code);
       const unused = noted.ok ? noted.value.replaced : isRefused && tag;
       if (unused) await stored(context, store.delete([partKey(file_id, part, unused)]));
@@ -324,7 +344,8 @@ export const fileRoutes: readonly Route[] = [
       return new Response(body?.value ?? null, {
         status: range === undefined ? 200 : 206,
         headers: {
-          // The type keeps browsers from running a file as a page, because the dashboard has the same origin and holds a token.
+          // These headers stop browsers from rendering a file as a page. It would share an origin with the
+          // dashboard, which holds a token.
           "content-type": BYTES_TYPE,
           "content-disposition": `attachment; filename="${file_id}"`,
           "x-content-type-options": "nosniff",

@@ -1,4 +1,7 @@
-/** The parents and children of a task, and the result that a child's prover gets. */
+/**
+ * Pipeline routes, which return a task's parents and children, and the parent results that a child's prover
+ * needs.
+ */
 import { LIST_LIMIT_DEFAULT } from "../../api/fields.ts";
 import { pipeline, relatives, relativesParameters, taskResult } from "../../api/graphs.ts";
 import { problem } from "../../api/problem.ts";
@@ -28,7 +31,8 @@ export const graphRoutes: readonly Route[] = [
       if (!read.ok) return read.problem;
       const { result } = read.value;
       if (result === null) return problem("task-not-found", "Task not found");
-      // A replica with older code answers with nothing, and has no task with relatives.
+      // A replica that runs an older release returns no result. It doesn't support pipelines, so the task has
+      // no relatives.
       return json(
         context,
         200,
@@ -59,7 +63,7 @@ export const graphRoutes: readonly Route[] = [
       if (!read.ok) return read.problem;
       const { result } = read.value;
       if (result === null) return problem("task-not-found", "Task not found");
-      // A replica with older code answers with nothing.
+      // A replica that runs an older release returns no result for this query.
       return json(
         context,
         200,

@@ -1,4 +1,4 @@
-/** The history of the cluster's work. */
+/** The route that returns task counts and durations over time. */
 import { history, historyParameters } from "../../api/history.ts";
 import { withoutUndefined } from "../../api/render.ts";
 import { json } from "../reply.ts";

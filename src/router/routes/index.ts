@@ -1,4 +1,4 @@
-/** All routes, in the order of the documentation. */
+/** All routes, in the order in which they appear in the API reference. */
 
 import type { Route } from "../route.ts";
 import { bulkRoutes } from "./bulk.ts";

@@ -1,6 +1,6 @@
 /**
- * The end of a lease: completed, failed or released. The router verifies proofs against the coordinator's own key and the
- * statement that was stored when the task was submitted.
+ * Routes for completing, failing and releasing leases. The router verifies each proof against the cluster's
+ * own copy of the key, and the statement that was stored when the task was submitted.
  */
 
 import { endedStatuses } from "../../api/constants.ts";
@@ -44,7 +44,11 @@ import { withTimeoutCause } from "./timeout-cause.ts";
 
 type Lease = KnownLease & Partial<LeaseStanding>;
 
-/** The leader's state is enough, because the state machine checks the lease again. Only a missing lease needs a linearizable read. */
+/**
+ * Looks up a lease, from the cache if possible. An unconfirmed read from the leader is enough, because the
+ * state machine checks the lease again. We need a linearizable read only to confirm that a lease doesn't
+ * exist.
+ */
 async function readLease(cluster: Cluster, lease_id: string): Promise<Result<Lease | null>> {
   const known = knownLeases.take(lease_id);
   if (known !== undefined) return { ok: true, value: known };
@@ -56,7 +60,10 @@ async function readLease(cluster: Cluster, lease_id: string): Promise<Result<Lea
   return { ok: true, value: null };
 }
 
-/** Without a boot_id, the response has no further leases, but the proof counts. */
+/**
+ * Builds the request for more leases that can accompany a completion. If `boot_id` is missing, we still
+ * accept the proof but grant no new leases.
+ */
 function nextPull(next: CompletionRequest["next"]): Pick<CompleteLease, "next"> {
   if (next === undefined || next.max === 0 || next.boot_id === undefined) return {};
   return {
@@ -69,7 +76,10 @@ function nextPull(next: CompletionRequest["next"]): Pick<CompleteLease, "next"> 
   };
 }
 
-/** The router refuses a malformed id, because the state machine would store its refusal together with an id of any length. */
+/**
+ * Rejects malformed lease IDs in the router. The state machine would store its rejection along with the ID,
+ * however long that is.
+ */
 function checkLeaseId(lease_id: string): Problem | undefined {
   if (LEASE_ID.test(lease_id)) return undefined;
   return problem(
@@ -78,7 +88,10 @@ function checkLeaseId(lease_id: string): Problem | undefined {
   );
 }
 
-/** The problem has the `founding_id`, because a cluster that was bootstrapped again for a restore may yet import the lease. */
+/**
+ * Builds a `lease-unknown` error. It includes `founding_id`, so that a worker can recognize a cluster that is
+ * being restored and may still import the lease.
+ */
 async function leaseUnknown(cluster: Cluster, lease_id: string): Promise<Problem> {
   const read = await cluster.read({ type: "lease", lease_id }, "linearizable");
   if (!read.ok) return read.problem;
@@ -98,7 +111,10 @@ type Verification =
   | ({ readonly type: "invalid" } & Rejection)
   | { readonly type: "problem"; readonly problem: Problem };
 
-/** The definition of a retired circuit is deleted when its last task has ended. */
+/**
+ * Converts a failed circuit lookup into an error for the worker. A retired circuit's definition is deleted
+ * only after its last task has finished, so `circuit-retired` means that this task has finished too.
+ */
 function unverifiable({ task_id, circuit }: Lease, failure: Problem): Problem {
   if (failure.code === "circuit-retired")
     return problem("lease-superseded", `task ${task_id} has already finished, and no longer accepts proofs`);
@@ -115,7 +131,8 @@ async function verifyFor(
   const found = await circuitNamed(context, task.circuit);
   if (!found.ok) return { type: "problem", problem: unverifiable(task, found.problem) };
   const circuit = found.value;
-  // The signals of a program follow from its proof, and a typed client sends an empty list for none.
+  // A zkVM program's signals are derived from its proof. Typed clients send an empty list instead of omitting
+  // them, so treat that as absent.
   const isEmpty = Array.isArray(signals) && signals.length === 0;
   const public_inputs = isEmpty && circuit.signal_count === 0 ? undefined : signals;
   if (public_inputs === undefined && circuit.signal_count > 0) {
@@ -132,7 +149,8 @@ async function verifyFor(
     const verified_ms = wholeMs(Date.now() - began);
     return { type: "valid", accepted: { proof: file, proof_digest, verified_ms, ...output } };
   }
-  // If this lease has already completed the task, only the proof is compared.
+  // If this lease has already completed the task, use the stored signals, so that only the proof has to
+  // match.
   const given = task.outcome === "completed" ? task.public_inputs : public_inputs;
   const limits = { limiter: verifications, cluster: context.cluster };
   const verified = await verify(circuit, proof, { given, expected: task }, limits);
@@ -151,7 +169,7 @@ async function verifyFor(
   return { type: "valid", accepted: { proof, proof_digest, verified_ms, ...output } };
 }
 
-/** A worker can report any number, and a clock can be set back. */
+/** Rounds and clamps a duration, because a worker can report any number and clocks can jump backward. */
 function wholeMs(duration_ms: number): number {
   return Math.round(Math.min(Math.max(duration_ms, 0), Number.MAX_SAFE_INTEGER));
 }
@@ -209,7 +227,8 @@ export const leaseRoutes: readonly Route[] = [
       if (task.worker_id !== worker_id)
         return problem("lease-superseded", `lease ${lease_id} does not belong to worker ${worker_id}`);
       const accepted = task.outcome === "completed";
-      // The state machine decides whether a failed task takes the proof.
+      // Reject proofs for finished tasks. Failed tasks are an exception, because the state machine may still
+      // accept a late proof.
       if (
         !accepted &&
         task.status !== undefined &&
@@ -222,7 +241,8 @@ export const leaseRoutes: readonly Route[] = [
       const verified = await verifyFor(context, task, { proof, public_inputs });
       if (verified.type === "problem") return verified.problem;
       if (verified.type === "invalid" && !accepted) {
-        // This counts as a failed attempt if the lease is current. No repair makes a task's expectation true.
+        // This counts as a failed attempt if the lease is current. For a statement mismatch, don't wait for
+        // the machine to be repaired, because that wouldn't help.
         const { reason, mismatch } = verified;
         const wait = !mismatch && {
           fault_wait_ms: context.configuration.machine_fault_wait_ms,

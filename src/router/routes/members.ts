@@ -1,4 +1,6 @@
-/** Members of the cluster, changes of membership and leadership, and checkpoints. */
+/**
+ * Routes for viewing and changing the cluster's membership, transferring leadership, and writing checkpoints.
+ */
 import {
   checkpointsTaken,
   clusterView,
@@ -52,7 +54,7 @@ async function changeMember(
 }
 
 async function finalize(context: RequestContext): Promise<HandlerResult> {
-  // A leader with older code would not answer the change.
+  // Check the leader's version first, because an older release wouldn't respond to a finalize request.
   const health = await observe({ ...context, replica: undefined }, "health");
   if (!health.ok) return health.problem;
   const { node_id, rules } = health.value.raft;
@@ -65,7 +67,8 @@ async function finalize(context: RequestContext): Promise<HandlerResult> {
   Object.assign(context.logged, change);
   const changed = await context.cluster.change(change);
   if (!changed.ok) return changed.problem;
-  // A leader of 0.8.0 or 0.9.0 reports success for the newest rules that it knows.
+  // A 0.8.0 or 0.9.0 leader reports success after activating the newest version that it knows, which may be
+  // older than ours.
   const { value } = changed;
   if (value.type !== "finalized" || value.rules < RULES_VERSION) return olderLeader;
   return json(context, 200, { rules: value.rules });
@@ -104,7 +107,8 @@ export const memberRoutes: readonly Route[] = [
       return json(context, 200, {
         ...withRefusals(view.value, [...refusals, ...stores.refusals]),
         ...withoutUndefined({ ...tolerance, file_store_error: stores.error }),
-        // A pool must not go on at a host that lacks its task's files.
+        // If the hosts use different file stores, hide their URLs, so that a pool doesn't fail over to a host
+        // without its task's files.
         members: stores.is_split
           ? view.value.members.map((member) => ({ ...member, client_urls: [] }))
           : withClientUrls(view.value.members, reported, context),

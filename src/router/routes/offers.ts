@@ -1,4 +1,7 @@
-/** Renders leases for the workers that hold them. Inputs and blindings leave the system only here. */
+/**
+ * Renders leases for the workers that hold them. Apart from exports, this is the only way that task inputs
+ * and blindings leave the cluster.
+ */
 
 import { renderCondition, renderTime, withoutUndefined } from "../../api/render.ts";
 import type { SealedInput } from "../../api/sealed.ts";
@@ -12,7 +15,10 @@ import { LEASE_PERIODS_UNTIL_DEAD } from "../../state-machine/records.ts";
 import { knownLeases } from "../cluster-client/known-leases.ts";
 import type { RequestContext } from "../route.ts";
 
-/** The input of a registered circuit, as the client sent it. */
+/**
+ * Restores an input to the form in which the client sent it. Inputs with exact numbers are stored as JSON
+ * text.
+ */
 function renderInput(stored: unknown): LeaseOffer["input"] {
   return typeof stored === "string" ? verbatim(stored) : { ...(stored as object) };
 }
@@ -34,7 +40,7 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
   const { lease_id, task_id, attempt, circuit: name, input, blinding, public_inputs, max_runtime_ms } = grant;
   const circuit = circuitsOf({ bench: true }).get(name);
   const secrets = circuit && { blinding, context: taskContext(circuit.name, circuit.vk_hash, task_id) };
-  // A new leader has not received a heartbeat yet, so the grant has no expiry time.
+  // The grant has no expiry time if a new leader hasn't received a heartbeat from the worker yet.
   const { expires_at = grant.granted_at + LEASE_PERIODS_UNTIL_DEAD * lease_ms } = grant;
   return {
     lease_id,
@@ -58,8 +64,8 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
 }
 
 /**
- * Renders the leases and remembers them, so that their completion needs no read. Leaves out those of other circuits, which a worker
- * can still have from before its token was limited.
+ * Renders leases for a worker, and caches them so that completing one needs no read. Omits leases for
+ * circuits that the token may not use, which a worker can still hold from before its token was limited.
  */
 export function handOutLeases(
   { caller, configuration: { lease_ms } }: Pick<RequestContext, "caller" | "configuration">,

@@ -22,7 +22,7 @@ import { retentionOf } from "../retention.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { command, outcomeOf, readHeaders, replayHeader, requestedWaitMs } from "./requests.ts";
 
-/** The operation fails if it is committed after this time. */
+/** Computes `not_after`, the time after which committing the operation makes it fail. */
 function expiryOf({ timestamp, ttl_ms }: z.output<typeof operationSubmission>) {
   if (timestamp === undefined || ttl_ms === undefined) return {};
   return { not_after: (typeof timestamp === "number" ? timestamp : Date.parse(timestamp)) + ttl_ms };
@@ -156,7 +156,7 @@ export const operationRoutes: readonly Route[] = [
       const { items, next_cursor, complete_to = read.value.applied_index } = read.value.result;
       const cursor = next_cursor === undefined ? "" : `,"next_cursor":${JSON.stringify(next_cursor)}`;
       const text = `{"items":[${items.map(renderOperation).join(",")}]${cursor}}`;
-      // Clients follow the events from the index in this header.
+      // Clients use the index in this header as the position from which to follow the event stream.
       return jsonText(context, text, readHeaders({ ...read.value, applied_index: complete_to }));
     },
   }),

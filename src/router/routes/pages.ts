@@ -1,11 +1,13 @@
-/** The OpenAPI document, a page that shows it, and the dashboard. The pages load nothing from other hosts. */
+/**
+ * Serves the OpenAPI document, the API browser and the dashboard. These pages load nothing from other hosts.
+ */
 import * as z from "zod";
 import { problem } from "../../api/problem.ts";
 import { sha256Hex } from "../compute/digest.ts";
 import { openApi } from "../openapi.ts";
 import { createRoute, type HandlerResult, type RequestContext, type Route } from "../route.ts";
 
-/** URLs are relative, so that the page also works under `/replicas/{id}`. */
+/** The API browser's HTML. Its URLs are relative, so that it also works under `/replicas/{id}`. */
 const DOCS = `<!doctype html>
 <html lang="en">
 <head>
@@ -22,11 +24,17 @@ const DOCS = `<!doctype html>
 </html>
 `;
 
-/** Allows only this host. The viewer needs inline styles. */
+/**
+ * The API browser's Content Security Policy. It allows only this origin, plus the inline styles that the
+ * viewer needs.
+ */
 const DOCS_POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; font-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/** The policy `troika` is for the address of the thread that verifies proofs. */
+/**
+ * The dashboard's Content Security Policy. The `troika` Trusted Types policy is for the URL of the web worker
+ * that verifies proofs.
+ */
 const DASHBOARD_POLICY = [
   "default-src 'none'",
   ...["script-src", "worker-src", "style-src", "connect-src"].map((source) => `${source} 'self'`),
@@ -52,7 +60,7 @@ async function withEtag(text: string): Promise<Content> {
   return { text, etag: `"${(await sha256Hex(text)).slice(0, 32)}"` };
 }
 
-/** A deployment can change the content at any time, so caches must revalidate it. */
+/** Serves content with an ETag. Caches must revalidate it, because a deployment can change it at any time. */
 function cacheable(
   { request }: RequestContext,
   { text, etag }: Content,
@@ -65,9 +73,13 @@ function cacheable(
   return hit ? new Response(null, { status: 304, headers }) : new Response(text, { headers });
 }
 
-/** @param routes returns the complete table, which includes these routes */
+/**
+ * Creates the page routes.
+ * @param routes Returns the complete route table. It is a function because the table includes these routes.
+ */
 export function pageRoutes(routes: () => readonly Route[]): readonly Route[] {
-  // Computed once per isolate. The result is kept, not the promise: workerd binds a promise to the request that created it.
+  // These are computed once per isolate. We cache results instead of promises, because workerd ties a promise
+  // to the request that created it.
   let description: Content | undefined;
   let viewer: Content | undefined;
   const dashboard = new Map<string, Content>();
@@ -162,7 +174,7 @@ export function pageRoutes(routes: () => readonly Route[]): readonly Route[] {
         304: UNCHANGED,
       },
       handle: (context) =>
-        // The addresses in the page are relative to the path without a slash.
+        // Redirect to drop a trailing slash, which would break the page's relative URLs.
         new URL(context.request.url).pathname.endsWith("/")
           ? new Response(null, { status: 302, headers: { location: "../dashboard" } })
           : dashboardFile(context, "page.html", "text/html; charset=utf-8"),

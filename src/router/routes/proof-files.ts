@@ -1,6 +1,7 @@
 /**
- * Verifies a proof that is a file. The verifier holds the thread for one long step, and on a host a replica has the same thread. So
- * such proofs take turns, with a pause in which heartbeats pass, and only a few are in memory at a time.
+ * Verifies proofs that are uploaded as files. The verifier blocks the thread for one long step, and when
+ * self-hosted, a replica shares that thread. We therefore verify these proofs one at a time, with a gap
+ * between them for heartbeats, and keep only a few in memory.
  */
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { problem, type Result } from "../../api/problem.ts";
@@ -23,7 +24,10 @@ const PAUSE_HEARTBEATS = 2;
 const places = new Places(PROOFS_IN_MEMORY_MAX);
 let last_ended_at = 0;
 
-/** Compares the hash again, because downloads are checked against it: the verified bytes must be those that clients get. */
+/**
+ * Reads a file and rechecks its hash. Clients check their downloads against that hash, so this ensures that
+ * we verify the same bytes that they will receive.
+ */
 async function bytesOf(context: RequestContext, { store, file }: Found): Promise<Uint8Array> {
   const bytes = new Uint8Array(file.bytes);
   let at = 0;
@@ -32,14 +36,18 @@ async function bytesOf(context: RequestContext, { store, file }: Found): Promise
     at += chunk.length;
   }
   if (bytesToHex(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes))) === file.sha256) return bytes;
-  // Otherwise the prover's next upload would get this file again. A file that a task uses is not deleted.
+  // Delete the corrupt file, or the prover's next upload would be deduplicated to it. This has no effect if a
+  // task uses the file.
   await propose(context, { type: "delete-file", file_id: file.file_id }, "done");
   throw new Error(
     `the stored content of file ${file.file_id} differs from what was uploaded: upload the file again`,
   );
 }
 
-/** Only a verdict counts against the attempt. After a problem, the prover sends its completion again. */
+/**
+ * Verifies the file that `proof` refers to. Only an invalid verdict fails the attempt. If we return a problem
+ * instead, the prover retries its completion.
+ */
 export async function verifyProofFile(
   context: RequestContext,
   circuit: TaskCircuit,

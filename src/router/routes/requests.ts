@@ -1,4 +1,4 @@
-/** Steps that several handlers share. */
+/** Helpers shared by the route handlers. */
 
 import { WAIT_S_MAX } from "../../api/constants.ts";
 import { idempotencyKey } from "../../api/fields.ts";
@@ -16,13 +16,18 @@ import type { RequestContext } from "../route.ts";
 
 type OutcomeOf<Type extends Outcome["type"]> = Extract<Outcome, { readonly type: Type }>;
 
-/** Makes a command with a new id. Retries of the router send the same command, so the id prevents duplicates. */
+/**
+ * Creates a command with a fresh ID. The router reuses the command when it retries, so the ID lets the state
+ * machine detect duplicates.
+ */
 export function command({ caller }: Pick<RequestContext, "caller">, body: CommandBody): Command {
   const by = caller === undefined ? {} : { by: caller };
   return commandOf({ ...body, ...by }, crypto.randomUUID());
 }
 
-/** The outcome of a command, or the problem if the state machine refused the command. */
+/**
+ * Narrows a command's outcome to the expected type, or returns a problem if the state machine rejected it.
+ */
 export function outcomeOf<Type extends Outcome["type"]>(
   outcome: Outcome,
   type: Type,
@@ -44,7 +49,10 @@ export async function propose<Type extends Outcome["type"]>(
   return outcome.ok ? { ok: true, value: { ...outcome.value, replayed: applied.value.replayed } } : outcome;
 }
 
-/** Refuses a request that an older replica would misunderstand, by proposing a command of these rules that changes nothing. */
+/**
+ * Checks that the cluster supports state machine version `v`, by proposing a no-op command of that version.
+ * Call it before a request that an older replica would misinterpret.
+ */
 export async function requireRules(context: RequestContext, v: number): Promise<Problem | undefined> {
   context.cluster.extend(Math.max(0, Date.now() + FORWARD_MS - context.cluster.deadline));
   const applied = await context.cluster.propose({
@@ -54,7 +62,7 @@ export async function requireRules(context: RequestContext, v: number): Promise<
   return applied.ok ? undefined : applied.problem;
 }
 
-/** The idempotency key of the request, if it has one. Keys are separate for each token and route. */
+/** Reads the request's idempotency key, if any. Keys are scoped to the token and route. */
 export async function clientKey(
   context: RequestContext,
   route: string,
@@ -76,7 +84,10 @@ export function readHeaders(read: Answer): Readonly<Record<string, string>> {
   return { [APPLIED_INDEX_HEADER]: String(read.applied_index) };
 }
 
-/** The wait in milliseconds, from `?wait=` or else from the header `Prefer: wait=`; undefined if the request has neither. */
+/**
+ * Returns how many milliseconds the client wants to wait, from `?wait=` or else the `Prefer: wait=` header.
+ * Returns undefined if neither is set.
+ */
 export function requestedWaitMs(context: RequestContext, parameter: number | undefined): number | undefined {
   if (parameter !== undefined) return parameter * 1_000;
   const [, seconds] =

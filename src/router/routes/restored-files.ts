@@ -48,7 +48,10 @@ interface Part extends Omit<BackupObject, "name" | "is_recorded"> {
 const nameOf = ({ file_id, part }: Part): string => `${file_id}/${part}`;
 const failure = (...args: Parameters<typeof problem>) => ({ ok: false, problem: problem(...args) }) as const;
 
-/** A record has only the hash of the whole file. For a file with several parts, the sender vouches that they have this hash together. */
+/**
+ * Checks a part against the cluster's record of its file. Records contain only the hash of the entire file,
+ * so for a multipart file we trust the sender's `file_sha256`.
+ */
 function matches(file: RestoreView["files"][number], { part, sha256, file_sha256, content }: Part): boolean {
   const number = Number.parseInt(part, 10);
   return (
@@ -69,7 +72,7 @@ async function restoreParts(
   const restore = await readRestore(context, { file_ids, ...withoutUndefined({ export_id }) });
   if (!restore.ok) return restore;
   const { accepts_import, is_imported, files } = restore.value;
-  // The command line of release 0.7.0 sends no hash of the file, and expects this refusal after the import.
+  // The 0.7.0 CLI doesn't send `file_sha256`, and expects `group-not-empty` once the import has finished.
   const repairs = parts.every(({ file_sha256 }) => file_sha256 !== undefined);
   if (export_id !== undefined && !accepts_import && !(is_imported && repairs))
     return failure(
@@ -102,7 +105,8 @@ async function restoreParts(
       return failure("hash-mismatch", `the content of files/${name} does not match the declared SHA-256`);
     outcomes.push(outcome);
   }
-  // A host may have been added while the parts were arriving. From now on, their objects keep further hosts out.
+  // Check the store again, because a host may have joined during the upload. From now on, the stored parts
+  // prevent hosts that can't see them from joining.
   const still = await storeOf(context);
   return still.ok ? { ok: true, value: outcomes } : still;
 }

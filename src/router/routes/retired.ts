@@ -1,4 +1,4 @@
-/** Erases the objects that a cluster has left behind when `CLUSTER_ID` was changed. */
+/** Erases the Durable Objects that an earlier cluster left behind when `CLUSTER_ID` was changed. */
 import * as z from "zod";
 import { problem } from "../../api/problem.ts";
 import { replicaNames } from "../../config/configuration.ts";
@@ -42,7 +42,7 @@ export const retiredRoutes: readonly Route[] = [
           "invalid-request",
           `${cluster_id} is the current CLUSTER_ID, and only an earlier cluster can be erased`,
         );
-      // The set grows by the members that the replicas know.
+      // Start with the default names, and add any other members that the replicas report.
       const names = new Set(replicaNames({ ...configuration, replicas: 3 }));
       const found: { readonly node_id: string; readonly bytes: number; readonly ask: AskRetired }[] = [];
       try {
@@ -53,7 +53,7 @@ export const retiredRoutes: readonly Route[] = [
             found.push({ node_id, bytes, ask });
           }
         }
-        // A replica is erased before the one that named it, so that a repetition finds all that are left.
+        // Erase in reverse order of discovery, so that a retry can still find all the remaining replicas.
         for (const { ask } of found.toReversed()) await ask({ erase: true });
       } catch (error) {
         return problem(

@@ -47,15 +47,23 @@ import { retentionOf } from "../retention.ts";
 import { createRoute, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { clientKey, propose, refusal, replayHeader } from "./requests.ts";
 
-/** Maximum time for the statements of one log entry. */
+/** The time limit for computing the statements of the tasks in one log entry. */
 const STATEMENTS_MS_MAX = 15_000;
-/** A batch is split into log entries of about this size, by an estimate that is too high rather than too low. */
+/**
+ * The target size of the log entries into which a batch is split. Our size estimate errs on the high side.
+ */
 const ENTRY_BYTES = 1_500_000;
 const TASK_BYTES = 1_024;
 const BYTES_PER_CHARACTER = 2;
-/** A replica reads and changes records for each parent, so an entry has at most 1,500 of them. */
+/**
+ * Each parent counts as this many characters, which limits an entry to 1,500 parents. Replicas have to read
+ * and update records for each one.
+ */
 const PARENT_CHARACTERS = 500;
-/** Characters of input whose statements are computed without a pause. They take a few milliseconds. */
+/**
+ * How many characters of input to process before yielding. Computing their statements takes a few
+ * milliseconds.
+ */
 const CHARACTERS_PER_STEP = 300;
 /** The number of characters per step for circuits whose statements are quick. */
 const QUICK_CHARACTERS_PER_STEP = 100_000;
@@ -88,8 +96,8 @@ function charactersOf(item: unknown, exact: unknown): number {
 }
 
 /**
- * Assigns the items to log entries. Depends only on the request, so that a repeated request with the same idempotency key
- * is split in the same way.
+ * Assigns the items to log entries. The result depends only on the request, so a retry with the same
+ * idempotency key is split the same way.
  */
 function splitIntoEntries(characters: readonly number[]): readonly (readonly number[])[] {
   const entries: number[][] = [];
@@ -124,7 +132,10 @@ function* computeStatements(
   return computed;
 }
 
-/** The outcome that an earlier request with the same key had, so that nothing is computed twice. */
+/**
+ * Looks up the outcome of an earlier request with the same idempotency key, so that we don't recompute its
+ * statements.
+ */
 async function earlierOutcome(
   context: RequestContext,
   client_key: ClientKey | undefined,
@@ -138,7 +149,10 @@ async function earlierOutcome(
 }
 
 interface EntryResult {
-  /** Items whose input is contradictory, which is found only when the statement is computed, and refused ones. */
+  /**
+   * Errors by item index, for inputs that turned out to be unprovable when we computed their statements, and
+   * for items that were rejected.
+   */
   readonly failed: ReadonlyMap<number, Problem>;
   readonly items: readonly BatchResult[];
   readonly replayed: boolean;
@@ -195,7 +209,10 @@ async function submitEntry(
   return { ok: true, value: entryResult(context, submitted.value, submitted.value.replayed, failed) };
 }
 
-/** The text names no task, so that many submissions with one cause give one warning. */
+/**
+ * Warns if an existing task or a parent has an earlier deadline than requested. The message omits the task
+ * ID, so that items with the same cause share one warning.
+ */
 function warnOfDeadline({ warnings }: RequestContext, submitted: readonly Submitted[]): void {
   for (const { cached, earlier_deadline } of submitted) {
     if (earlier_deadline === undefined) continue;
@@ -259,7 +276,10 @@ function submittedReply(context: RequestContext, submitted: Submitted, replayed:
   return json(context, 202, { success: true, task_id, status, message: "task accepted" }, headers);
 }
 
-/** A request that was accepted can be invalid when it is repeated, for example because its circuit was retired. */
+/**
+ * Returns the original response for this idempotency key if there is one, and `failure` otherwise. A request
+ * that was accepted can be invalid when it is retried, for example because its circuit has been retired.
+ */
 async function firstAnswerOr(
   failure: Problem,
   context: RequestContext,
@@ -272,7 +292,10 @@ async function firstAnswerOr(
   return result?.type === "submitted" ? submittedReply(context, result, true) : failure;
 }
 
-/** The fields of a built-in circuit beside the options, as one object: generators make poor types of an intersection. */
+/**
+ * Merges a built-in circuit's fields and the task options into one schema, because code generators handle
+ * intersections poorly.
+ */
 function flatSubmission({ name, input }: Circuit): z.ZodType {
   const id = `${name.charAt(0).toUpperCase()}${name.slice(1)}Task`;
   return z
@@ -367,7 +390,8 @@ const lenientRoutes: readonly Route[] = [
     },
     problems: ["circuit-not-allowed", "no-file-store", "idempotency-key-reused", ...WRITE_PROBLEMS],
     handle: async (context, { body: { items }, received }) => {
-      // The whole batch is refused, so that an idempotency key cannot replay the answer to a token with more circuits.
+      // Reject the entire batch. Otherwise an idempotency key could replay a response that was meant for a
+      // token with access to more circuits.
       for (const circuit of items.map(circuitOfItem)) {
         const excluded = circuit === "" ? undefined : circuitProblem(circuit, context.caller);
         if (excluded !== undefined) return excluded;
@@ -422,8 +446,8 @@ const lenientRoutes: readonly Route[] = [
 ];
 
 /**
- * Returns a copy of the route under a path that older versions lack. They would ignore a newer field such as `after`, and
- * prove another task than the one that was meant.
+ * Returns a strict copy of the route, at a path that older releases don't serve. On the normal path, they
+ * would ignore a newer field such as `after`, and prove a different task from the one intended.
  */
 function strictRoute(route: Route): Route {
   return {

@@ -1,4 +1,4 @@
-/** Reads that wait for the end of one task, or of the first of many. */
+/** Long polls that wait for one task, or any of several tasks, to finish. */
 import { problem, type Result } from "../../api/problem.ts";
 import { renderTask } from "../../api/render.ts";
 import { endedTasks, taskWait, taskWaitParameters } from "../../api/tasks.ts";
@@ -9,7 +9,10 @@ import { readHeaders } from "./requests.ts";
 
 const ENDED_PER_ANSWER = 500;
 
-/** Reads, and waits up to `wait_ms` if the result `isOpen`. */
+/**
+ * Runs a query. If `isOpen` reports that nothing has finished yet, runs it again as a long poll of up to
+ * `wait_ms`.
+ */
 export async function readWhenEnded<Type extends "task" | "ended-tasks">(
   { cluster }: RequestContext,
   query: Extract<Query, { readonly type: Type }>,
@@ -17,12 +20,13 @@ export async function readWhenEnded<Type extends "task" | "ended-tasks">(
   isOpen: (result: QueryAnswers[Type]) => boolean,
 ): Promise<Result<Answer<QueryAnswers[Type]>>> {
   const until = Date.now() + wait_ms;
-  // The first read does not wait, so that a client learns at once if the tasks cannot be read.
+  // The first read doesn't wait, so that the client finds out immediately if the tasks can't be read.
   const first = await cluster.read<Type>(query, consistency);
   const left_ms = until - Date.now();
   if (!first.ok || left_ms <= 0 || !isOpen(first.value.result)) return first;
   const second = await cluster.read<Type>(query, consistency, left_ms);
-  // The first result was true during this request, so it is a correct answer if a busy replica misses the end of the wait.
+  // If a busy replica doesn't respond by the end of the wait, fall back to the first result. It was current
+  // at some point during this request, so it is still a valid response.
   return !second.ok && second.problem.code === "overloaded" && Date.now() >= until ? first : second;
 }
 
@@ -51,7 +55,7 @@ export const taskWaitRoutes: readonly Route[] = [
         (result) => result?.ended.length === 0 && result.not_found.length === 0,
       );
       if (!read.ok) return read.problem;
-      // A replica with older code has no result for this query.
+      // A replica that runs an older release returns no result for this query.
       if (read.value.result === undefined)
         return problem(
           "version-unknown",

@@ -1,4 +1,4 @@
-/** Reading, cancelling, retrying and deleting single tasks. */
+/** Routes for reading, canceling, retrying and deleting individual tasks. */
 
 import * as z from "zod";
 import { endedStatuses } from "../../api/constants.ts";
@@ -55,7 +55,7 @@ async function calldata(context: RequestContext, answer: Answer<TaskView>): Prom
   const { circuit, proof, public_inputs } = answer.result;
   const found = await circuitNamed(context, circuit);
   if (!found.ok && found.problem.code !== "circuit-retired") return found.problem;
-  // The key of a retired circuit is gone, but the proofs of snarkjs name protocol and curve too.
+  // A retired circuit no longer has a key, but snarkjs proofs also specify their protocol and curve.
   const { protocol, curve } = ((found.ok ? found.value.verifying_key : proof) ?? {}) as Fields;
   const body =
     curveNamed(curve)?.name === "bn128"
@@ -184,7 +184,7 @@ export const taskRoutes: readonly Route[] = [
       const read = await context.cluster.read(page, consistency);
       if (!read.ok) return read.problem;
       const { items, next_cursor } = read.value.result;
-      // A replica with older code disregards these three conditions.
+      // Apply these three filters again, because a replica that runs an older release ignores them.
       const hasId = idMatcher(filter.id);
       const found = items.filter(
         ({ task_id, name, unmatched }) =>

@@ -1,6 +1,7 @@
 /**
- * A pool of 0.6.0 blames the machine for a command's timeout if the command has printed words such as "out of memory", so the task would
- * never spend an attempt. That pool's sentences tell its reports from a cause that another worker states on purpose.
+ * Corrects the cause in timeout reports from 0.6.0 pools. They blame the machine if a command that timed out
+ * printed something like "out of memory", so the failure would never count toward `max_attempts`. We match on
+ * that release's exact messages, to avoid overriding a cause that another worker set deliberately.
  */
 import type { z } from "zod";
 import type { failure } from "../../api/workers.ts";

@@ -28,22 +28,26 @@ const timeOf = (instant: number | undefined): string | undefined =>
   instant === undefined ? undefined : new Date(instant).toISOString();
 
 interface Named {
-  /** The fields that every command about a name has. */
+  /** The fields that the `put-token` and `revoke-token` commands share. */
   readonly fields: Pick<RevokeToken, "name" | "variable" | "credential">;
   readonly may_survive_on: readonly UncheckedHost[];
-  /** The unexpired secrets with this name in the hosts' variables. */
+  /** The unexpired secrets with this name in any host's `TROIKA_TOKENS`. */
   readonly found: readonly VariableSecret[];
-  /** The hosts whose variables were read. */
+  /** The hosts whose `TROIKA_TOKENS` we were able to read. */
   readonly checked: readonly string[];
   readonly unchecked: readonly UncheckedHost[];
 }
 
-/** @param is_move only this router's variable counts then, so that a secret which one host has missed removing doesn't spread */
+/**
+ * Collects the secrets that have this name in each host's `TROIKA_TOKENS`.
+ * @param is_move Whether the token is being moved into the cluster's table. If so, the command includes only
+ *   this router's secrets, so that a leftover secret on another host doesn't become valid everywhere.
+ */
 async function about(context: RequestContext, name: string, is_move = false): Promise<Result<Named>> {
   const collected = await collectVariableTokens(context);
   if (!collected.ok) return collected;
   const { own, all, checked, unchecked } = collected.value;
-  // Where hosts disagree about a secret's expiry, the latest counts.
+  // If hosts disagree about a secret's expiry, the latest one wins.
   const named = (is_move ? own : all.map(({ secret }) => secret))
     .filter((secret) => secret.name === name)
     .sort((a, b) => (a.expires_at ?? Number.MAX_SAFE_INTEGER) - (b.expires_at ?? Number.MAX_SAFE_INTEGER));
@@ -53,7 +57,8 @@ async function about(context: RequestContext, name: string, is_move = false): Pr
   // The token may have been created a moment ago.
   if (unchecked.length > 0) await tokens.catchUp(() => variable.length > 0 || records().length > 0);
   const stored = records();
-  // Revoking must work while a host is down. A name from the cluster is in that host's file only if it was given out twice.
+  // Revoking must work while a host is down. If the token was created in the cluster, that host can have its
+  // own secret for it only if the name was issued twice, so we don't warn about the host.
   const isOnlyStored =
     !isInstallerToken(name) &&
     variable.length === 0 &&
@@ -65,7 +70,7 @@ async function about(context: RequestContext, name: string, is_move = false): Pr
   return { ok: true, value: { fields, may_survive_on, found, checked, unchecked } };
 }
 
-/** Returns those of the secrets that the cluster's table does not override. */
+/** Returns the secrets that have no record in the cluster's table. */
 async function unrecorded(
   { cluster: { tokens } }: RequestContext,
   secrets: readonly VariableSecret[],
@@ -75,7 +80,10 @@ async function unrecorded(
   return left();
 }
 
-/** An overlap makes the old secrets valid on every host, so it would revive a leaked one that some hosts have already dropped. */
+/**
+ * Rejects a rotation with an overlap unless every host has the old secrets. An overlap makes them valid
+ * everywhere, so it could revive a leaked secret that some hosts have already removed.
+ */
 async function overlapProblem(
   context: RequestContext,
   { fields, found, checked, unchecked }: Named,
@@ -99,7 +107,10 @@ async function overlapProblem(
   return problem("token-conflict", detail);
 }
 
-/** The state machine ignores a repeated rotation, so that one doesn't end the secrets of a host that was silent the first time. */
+/**
+ * Lists the hosts on which an old secret may still work after a rotation. The state machine ignores a retried
+ * rotation, so the retry doesn't revoke the secrets of a host that was unreachable the first time.
+ */
 async function survivorsOfRotation(context: RequestContext, named: Named): Promise<readonly UncheckedHost[]> {
   const missed = await unrecorded(
     context,
@@ -110,14 +121,14 @@ async function survivorsOfRotation(context: RequestContext, named: Named): Promi
   return [...named.may_survive_on, ...Array.from(hosts, (host) => ({ host, reason }))];
 }
 
-/** "There is no token" is only known of the hosts that were asked. */
+/** Adds a caveat to a `token-unknown` error if the token could be on a host that we couldn't check. */
 function withUnchecked(failure: Problem, { may_survive_on }: Named): Problem {
   if (failure.code !== "token-unknown" || may_survive_on.length === 0) return failure;
   const hosts = may_survive_on.map(({ host }) => host).join(" and ");
   return problem("token-unknown", `${failure.detail}, unless it is on ${hosts}, which could not be checked`);
 }
 
-/** Returns why the router's copy of the cluster's table may be outdated. */
+/** Brings the router's token cache up to date. Returns a problem if that fails. */
 async function confirmCopy({ cluster: { tokens } }: RequestContext): Promise<Problem | undefined> {
   if (await tokens.catchUp()) return undefined;
   const failure = await tokens.askLeader(() => false);

@@ -62,10 +62,11 @@ export const workerRoutes: readonly Route[] = [
       context,
       { body: { capabilities: announced, reads_parents, recipients = [], prefetch, problems, ...worker } },
     ) => {
-      // `reads_parents` is a field of its own, so that an older router drops it: through that router, the worker could not fetch a
-      // result.
+      // `reads_parents` is a separate field instead of a capability, so that an older router ignores it. The
+      // worker couldn't fetch a parent's result through such a router.
       const capabilities = reads_parents ? [...new Set([...announced, PARENTS_CAPABILITY])] : announced;
-      // Proofs that were made with another key would fail verification.
+      // Accept only the circuits for which the worker has the same key as we do. Its other proofs would fail
+      // verification.
       const known = circuitsOf(context.configuration);
       const names = worker.circuits.map(({ name }) => name).filter((name) => !known.has(name));
       const read =
@@ -248,7 +249,8 @@ export const workerRoutes: readonly Route[] = [
       "An invalid `progress`, `phase` or `note` doesn't fail the request. It is corrected or ignored, and reported in `warnings`.",
     body: heartbeat,
     repairs: reportRepairs,
-    // Each of a thousand leases can have a note, for example that the store refuses its result.
+    // Allow a large body, because each of a thousand leases can have a note, such as that the store rejected
+    // its result.
     bodyBytesMax: ITEM_BYTES_MAX,
     responses: { 200: { description: "A directive for each lease.", body: heartbeatAnswer } },
     problems: ["worker-unknown", "not-owner", "boot-superseded", ...WRITE_PROBLEMS],

@@ -10,13 +10,19 @@ import { commonFields, isNestedUpTo } from "../fields.ts";
 import { COMMITMENT_HASHES } from "../gnark/hashes.ts";
 import type { Dialect, Fields, Protocol } from "./protocol.ts";
 
-/** A point of BLS12-381 takes 242 bytes. With the signals, a definition stays within one row. */
+/**
+ * The size limit for a key, in which each BLS12-381 point takes 242 bytes. Even with its signals, a
+ * definition still fits in one database row.
+ */
 const KEY_BYTES_MAX = 1_000_000;
-/** A key needs four levels. Fields that other tools have added may have more, as long as they fit on the stack. */
+/**
+ * The nesting limit for a key. Keys need only four levels, but other tools may add deeper fields, so the
+ * limit only guards against stack overflows.
+ */
 const KEY_LEVELS_MAX = 500;
 
 const signal = z.strictObject({
-  // A field of a bus is a signal with its full name, such as p[0].x.
+  // Each bus field is a separate signal, listed under its full name, such as p[0].x.
   name: z
     .string()
     .regex(/^[A-Za-z_$][A-Za-z0-9_$.[\]]{0,63}$/, { error: "must be the name of a circom signal" }),
@@ -34,12 +40,15 @@ const signal = z.strictObject({
 
 const INPUTS_MAX = 256;
 
-/** See input-list.ts. It takes at most 26 KB. */
+/** The schema for a circuit's input list (see input-list.ts). A valid list is at most 26 KB. */
 export const inputList = z
   .array(z.strictObject({ name: signal.shape.name, count: z.int().positive().default(1) }))
   .max(INPUTS_MAX);
 
-/** Only the head of the verifying key is checked here, so that a key of another protocol is refused with that reason. */
+/**
+ * Validates only the key's header fields, so that a key for the wrong protocol can later be rejected with a
+ * clear reason.
+ */
 const verifyingKey = z
   .looseObject({ protocol: z.string(), curve: z.string(), nPublic: z.int().nonnegative() })
   .refine((key) => isJsonUpTo(KEY_BYTES_MAX, key), { error: `must be at most ${KEY_BYTES_MAX} bytes` });
@@ -83,7 +92,7 @@ export type KeyedSchema<Name extends string> = z.ZodObject<
   z.core.$strict
 >;
 
-/** Runs `read` inside a zod transformation, and turns a refusal into an issue of its field. */
+/** Runs `read` inside a zod transform, and reports a `Malformed` error as an issue on the current field. */
 export function orIssue(context: z.core.$RefinementCtx, read: () => unknown): unknown {
   try {
     return read();
@@ -94,7 +103,10 @@ export function orIssue(context: z.core.$RefinementCtx, read: () => unknown): un
   }
 }
 
-/** The hash belongs to the key: it counts for `vk_hash`, and a browser verifies with the key alone. */
+/**
+ * Copies `commitment_hash` into the verifying key. It has to be covered by `vk_hash`, and a browser verifies
+ * proofs with only the key.
+ */
 function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined): KeyedDefinition {
   if (!dialect?.hasCommitments(definition.verifying_key)) return definition;
   const { commitment_hash: in_key, ...key } = definition.verifying_key;
@@ -105,7 +117,10 @@ function withHashInKey(definition: KeyedDefinition, dialect: Dialect | undefined
     : { ...definition, commitment_hash, verifying_key: { ...key, commitment_hash } };
 }
 
-/** A key is stored in one form, so that it has one hash however it came. */
+/**
+ * Builds the schema for a protocol's circuit definitions. It normalizes the key, so that the hash doesn't
+ * depend on the format in which the key was submitted.
+ */
 export function definitionOf<Name extends string>({ name, dialect }: Protocol<Name>): KeyedSchema<Name> {
   const object = z.looseObject({});
   const verifying_key = (dialect

@@ -1,4 +1,5 @@
-// The cryptography of a system whose circuits have a verifying key of their own. It needs no schemas, so browsers load it too.
+// The cryptographic interface of proof systems in which each circuit has its own verifying key. It doesn't
+// depend on any schemas, so browsers can load it too.
 
 import type { Verdict } from "../../circuit.ts";
 import type { Curve } from "../../curves/curve.ts";
@@ -10,10 +11,13 @@ import { type Steps, shared } from "../../steps.ts";
 /** A key or a proof in the format of snarkjs, before it is checked. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Whether the pairing equation holds. The first step only reads: the router takes it before the proof has its turn. */
+/**
+ * Checks a proof's pairing equation. The first step may only parse, because the router runs it immediately,
+ * before it queues the rest of the verification.
+ */
 export type Equation = (proof: Fields, signals: readonly bigint[]) => Steps<boolean>;
 
-/** The functions of a protocol throw `Malformed`. */
+/** A proof protocol, such as Groth16. Its methods throw `Malformed` on invalid input. */
 export interface Protocol<Name extends string = string> {
   readonly name: Name;
   /** The supported curves, by their names in snarkjs. */
@@ -22,7 +26,7 @@ export interface Protocol<Name extends string = string> {
   readonly keyFields: readonly string[];
   /** The fields of a proof under this key, besides protocol and curve. */
   proofFields(key: Fields): readonly string[];
-  /** Refuses a key that is malformed, or with which anyone can forge proofs. */
+  /** Throws if the key is malformed or would let anyone forge proofs. */
   checkKey(curve: Curve, key: Fields): Steps<void>;
   prepare(curve: Curve, key: Fields): Steps<Equation>;
   /** The arguments of a contract's `verifyProof`, for a valid proof on BN254. */
@@ -31,12 +35,13 @@ export interface Protocol<Name extends string = string> {
 }
 
 /**
- * Translates what gnark writes into the form that is stored and verified, and leaves that form as it is. A text is "0x" and the
- * bytes of a binary file. Its functions throw `Malformed`.
+ * Converts gnark's formats to the canonical one that we store and verify. Values that are already canonical
+ * pass through unchanged. A string argument is a binary file encoded as 0x-prefixed hex. The methods throw
+ * `Malformed` on invalid input.
  */
 export interface Dialect {
   key(key: Fields | string): Fields;
-  /** Whether a key that `key` has translated uses commitments. */
+  /** Whether a key, as returned by `key`, uses commitments. */
   hasCommitments(key: Fields): boolean;
   proof(proof: unknown, key: Fields): Steps<unknown>;
   signals(signals: unknown, proof: Fields): unknown;
@@ -59,7 +64,10 @@ export function curveOf(protocol: Protocol, key: Fields): Curve {
   );
 }
 
-/** What the `vk_hash` of a registered circuit covers. An empty field says nothing, so it does not count. */
+/**
+ * Returns the key fields that a registered circuit's `vk_hash` covers. Empty fields are omitted, because they
+ * carry no information.
+ */
 export function verifyingPart(protocol: Protocol, key: Fields): Fields {
   return Object.fromEntries(
     ["protocol", "curve", "nPublic", ...protocol.keyFields]
@@ -71,8 +79,9 @@ export function verifyingPart(protocol: Protocol, key: Fields): Fields {
 export type KeyVerifier = (proof: unknown, signals: unknown) => Steps<Verdict>;
 
 /**
- * Takes anything as proof and signals. The key is prepared at the first use, and a malformed key throws then: keys are
- * checked before they come here. `implementation` replaces that of the key's curve.
+ * Creates a verifier for a key. The verifier accepts proofs and signals of any type. It prepares the key on
+ * first use and throws if the key is malformed, so validate keys beforehand. `implementation` overrides the
+ * default implementation of the key's curve.
  */
 export function keyVerifier(protocol: Protocol, key: object, implementation?: Curve): KeyVerifier {
   const fields = key as Fields;
@@ -102,7 +111,7 @@ export function isEmpty(value: unknown): boolean {
   return value === undefined || value === null || (Array.isArray(value) && value.length === 0);
 }
 
-/** An object with no other fields than these. */
+/** Returns `value` if it is an object with no fields other than the listed ones, and throws otherwise. */
 export function only(
   value: unknown,
   name: string,
@@ -130,7 +139,10 @@ function proofFields(protocol: Protocol, key: Fields, curve: Curve, value: unkno
   return proof;
 }
 
-/** snarkjs takes a list that is too short if the signals that are missing are 0. */
+/**
+ * Parses exactly `count` public signals. This is stricter than snarkjs, which accepts a shorter list if the
+ * missing signals are 0.
+ */
 function parseSignals({ Fr }: Curve, signals: unknown, count: unknown): readonly bigint[] {
   if (!Array.isArray(signals) || signals.length !== count) {
     throw new Malformed(`the public signals must be a list of length ${count}`);

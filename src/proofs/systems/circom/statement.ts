@@ -1,5 +1,5 @@
-// What a proof must say to count for one task. Signals that the prover determines are gaps in the statement, and are
-// known when the proof is there.
+// Builds a task's statement: the public signals that a proof must have to complete the task. Signals that the
+// prover determines are null in the statement, and become known when the proof arrives.
 
 import { ExactNumber } from "../../exact-numbers.ts";
 import { Malformed, StatementMismatch } from "../../malformed.ts";
@@ -23,7 +23,7 @@ import type { KeyedDefinition, SignalDefinition } from "./definition.ts";
 const LISTED_SIGNALS_MAX = 10;
 const NOT_INTEGER = "must contain only integers, without a decimal point or an exponent";
 
-/** The first field of `input` that has a number which is not allowed. */
+/** Returns the name of the first field in `input` that contains a disallowed number. */
 function fieldWithout(input: unknown, isAllowed: (number: unknown) => boolean): string | undefined {
   const fits = (value: unknown): boolean => {
     if (typeof value === "number" || value instanceof ExactNumber) return isAllowed(value);
@@ -52,11 +52,17 @@ function inputWith(check: typeof integerError) {
   });
 }
 
-/** For provers that read their input with JavaScript's numbers. */
+/**
+ * An input schema that limits numbers to safe integers, for provers that parse their input as JavaScript
+ * numbers.
+ */
 export const circuitInput = inputWith(safeIntegerError);
 export const integerInput = inputWith(integerError);
 
-/** Returns why these are not the signals of the statement, or undefined if they are. Accepts values of any type. */
+/**
+ * Compares submitted signals with the statement. Returns an error for the first mismatch, or undefined if
+ * they match. `given` may be of any type.
+ */
 export function signalDifference(
   signals: readonly SignalDefinition[],
   expected: RegisteredStatement["public_inputs"],
@@ -72,14 +78,18 @@ export function signalDifference(
   );
 }
 
-/** @param order of the curve's scalar field */
+/**
+ * Computes a task's statement from its input, context and `expect`.
+ * @param order The order of the curve's scalar field.
+ */
 export function circuitStatement(
   definition: KeyedDefinition,
   order: bigint,
   { input, context, expect = {} }: TaskRequest,
 ): RegisteredStatement {
   const { signals } = definition;
-  // Circom's tools round a number above 2^53. A circuit without their wasm has a command, such as gnark, which gets every digit.
+  // Circom's tools round numbers above 2^53, so we reject those. A circuit without circom's wasm is proved by
+  // a command, such as gnark, which receives every digit.
   const isCircom = "wasm" in definition.artifacts;
   const inputs = inputValues(definition, isCircom ? unrounded(input) : withQuotedIntegers(input));
   const pinned = pinnedValues(signals, isCircom ? unrounded(expect, "expect") : withQuotedIntegers(expect));
@@ -109,7 +119,10 @@ function unrounded(values: unknown, field = "input"): unknown {
   return values;
 }
 
-/** Some clients add the `input` wrapper themselves, so users who add it too are missing every public input. */
+/**
+ * Explains a missing public input. Some clients add the `input` wrapper themselves, so if the user adds it
+ * too, every public input appears to be missing.
+ */
 function whyMissing(field: string, input: unknown): string {
   const name = rootOf(field.slice("input.".length));
   return Object.hasOwn(Object(Object(input).input), name)
@@ -117,7 +130,10 @@ function whyMissing(field: string, input: unknown): string {
     : "is missing: it is a public input of the circuit";
 }
 
-/** Private values are left to the pool: a command that proves the circuit may have a format of its own. */
+/**
+ * Reads the public inputs. We leave private inputs for the pool to validate, because a prover command may use
+ * its own format.
+ */
 function inputValues({ signals }: KeyedDefinition, input: unknown): SignalValues {
   const roots = new Set(signals.filter(({ from }) => from === "input").map(({ name }) => rootOf(name)));
   const replaced = signals.find(({ from }) => from === "context")?.name;

@@ -1,4 +1,4 @@
-// The proof system of a protocol whose circuits have a verifying key and named public signals.
+// Builds a `ProofSystem` from a protocol whose circuits have a verifying key and named public signals.
 
 import * as z from "zod";
 import { Malformed } from "../../malformed.ts";
@@ -11,10 +11,16 @@ import { circuitStatement, integerInput, signalDifference } from "./statement.ts
 const UNBOUND =
   "No public signal comes from the input, so a prover could prove a different input. Use a circuit with a public input, " +
   "or pin the signals that depend on the input with `expect` in each task.";
-/** This capability needs no announcement, because workers proved it before capabilities existed. */
+/**
+ * Workers don't have to advertise this capability, because they all supported it before capabilities were
+ * introduced.
+ */
 const IMPLIED = "groth16-bn128";
 
-/** gnark's wrappers often print field elements in hexadecimal. A task keeps decimals, and the verifier checks their range. */
+/**
+ * Converts hex signals, which gnark wrappers often print, to the decimal form that tasks store. The verifier
+ * checks their range later.
+ */
 function inDecimal<Signals>(signals: Signals): Signals {
   if (!Array.isArray(signals)) return signals;
   const isHex = (signal: unknown) => typeof signal === "string" && /^0x[0-9a-f]{1,64}$/i.test(signal);
@@ -68,7 +74,8 @@ export function circuitSystem<Name extends string>(
       const verify = keyVerifier(protocol, verifying_key);
       return function* (statement, { proof: given, public_inputs: submitted = [] }) {
         const public_inputs = protocol.dialect ? inDecimal(submitted) : submitted;
-        // The route that verifies without a task takes the statement from its caller.
+        // The statement may contain hex too, because the route that verifies a proof without a task takes it
+        // from the caller.
         const error = signalDifference(signals, inDecimal(statement.public_inputs), public_inputs);
         if (error !== undefined) throw error;
         const proof = protocol.dialect ? yield* protocol.dialect.proof(given, verifying_key) : given;

@@ -1,4 +1,5 @@
-// Results that Troika stores and does not verify: receipts of STARKs, proofs of other systems, witnesses. The proof is a file.
+// The proof system for results that Troika stores without verifying, such as STARK receipts, proofs from
+// unsupported systems, and witnesses. The result is always a file.
 
 import * as z from "zod";
 import { Malformed } from "../../malformed.ts";
@@ -7,7 +8,7 @@ import { commonFields, inputObject } from "../fields.ts";
 import { InvalidField, type ProofSystem } from "../system.ts";
 
 const definition = z.strictObject({ system: z.literal("external"), ...commonFields });
-/** The state machine checks that the prover has uploaded it. */
+/** A reference to the result file. The state machine checks that the prover uploaded it. */
 const result = z.object({ file_id: z.string().max(128) });
 
 const NOT_VERIFIED =

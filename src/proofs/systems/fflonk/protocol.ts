@@ -1,6 +1,8 @@
-// FFLONK, of Gabizon and Williamson, https://eprint.iacr.org/2021/1167. One commitment holds k of PLONK's polynomials as
-// C(X) = sum f[i](X^k)·X^i. Modulo X^k - xi, that is sum f[i](xi)·X^i: the evaluations in a proof are the coefficients of the
-// remainder, so the verifier needs neither roots nor interpolation.
+// Verifies FFLONK proofs (Gabizon and Williamson, https://eprint.iacr.org/2021/1167).
+//
+// Each commitment combines k PLONK polynomials as C(X) = sum f[i](X^k)·X^i. Modulo X^k - xi, that equals sum
+// f[i](xi)·X^i. The evaluations in a proof are therefore the coefficients of the remainder, so the verifier
+// needs neither roots nor interpolation.
 
 import type { Curve } from "../../curves/curve.ts";
 import { parseG1 } from "../../curves/points.ts";
@@ -36,7 +38,10 @@ export const fflonk: Protocol<"fflonk"> = {
   },
 };
 
-/** This verifier does not need the roots, but other verifiers use them, and clients get the key from here. */
+/**
+ * Validates the key's roots. Our verifier doesn't use them, but clients download the key from us and may pass
+ * it to one that does.
+ */
 function checkRoots(curve: Curve, key: Fields): void {
   const { w, w3, w4, w8, wr } = parseScalars(curve, key, ["w", ...ROOTS]);
   const zeros = { w3: w3 ** 2n + w3 + 1n, w4: w4 ** 2n + 1n, w8: w8 ** 4n + 1n, wr: wr ** 3n - w };
@@ -95,8 +100,9 @@ function equationOf(curve: Curve, key: Fields): Equation {
       ],
     );
 
-    // A contract does interpolate, and refuses a proof unless `inv` inverts the product of all its denominators. Those of
-    // the interpolation are Z'(h)·(y - h), for each root h of the three divisors Z.
+    // Unlike us, the Solidity verifier interpolates, and it rejects a proof unless `inv` is the inverse of
+    // the product of all its denominators. The interpolation contributes Z'(h)·(y - h) for each root h of the
+    // three divisors Z.
     const derivatives = -(8n ** 8n * 4n ** 4n * 3n ** 6n) * xi ** 12n * xiw ** 2n * (xi - xiw) ** 6n;
     if (isValid && Fr.create(inv * derivatives * z0 * (z1 * z2) ** 2n * vanishing * denominator) !== 1n) {
       throw new Malformed("inv is not the inverse that verifier contracts require");

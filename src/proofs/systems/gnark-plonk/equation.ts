@@ -1,5 +1,6 @@
-// The verifier of gnark's PLONK from 0.10 on (`backend/plonk/bn254/verify.go`), with SHA-256 for its challenges, as gnark's
-// contracts have it. It differs from the paper's in its transcript, in the signs, and in the commitments of `api.Commit`.
+// Verifies PLONK proofs from gnark 0.10 and later, following `backend/plonk/bn254/verify.go`. Challenges use
+// SHA-256, as in gnark's contracts. This variant differs from the paper in its transcript, its signs, and its
+// support for `api.Commit` commitments.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
@@ -10,7 +11,10 @@ import { divide, evaluateAt } from "../plonk/setup.ts";
 import { type PlonkKey, SELECTORS } from "./key.ts";
 import type { PlonkProof } from "./proof.ts";
 
-/** Each challenge is a hash of its name, of the digest before it, and of its own points and scalars. */
+/**
+ * Creates a Fiat-Shamir transcript. Each challenge hashes its name, the previous digest, and the given points
+ * and scalars.
+ */
 function transcript(curve: Curve): (name: string, items: readonly (G1 | bigint)[]) => bigint {
   let digest: Uint8Array = new Uint8Array();
   return (name, items) => {
@@ -20,7 +24,10 @@ function transcript(curve: Curve): (name: string, items: readonly (G1 | bigint)[
   };
 }
 
-/** The proof has as many commitments as the key, and there are as many signals as the key has public inputs. */
+/**
+ * Checks the verification equation. The caller must ensure that the numbers of commitments and signals match
+ * the key.
+ */
 export function* equationHolds(
   curve: Curve,
   key: PlonkKey,
@@ -48,7 +55,7 @@ export function* equationHolds(
   yield;
 
   const { vanishing, first, inputs: negated_inputs } = evaluateAt(curve, key, zeta, signals);
-  // The hash of a commitment is one more public input, at a gate of its own.
+  // Each commitment's hash acts as an extra public input, with its own gate.
   const hashes = commitments.map((point) => key.hash(curve.coordinates(point)));
   const inputs = key.commitments.reduce(
     (total, { root }, i) => total + divide(Fr, (hashes[i] ?? 0n) * root * vanishing, n * (zeta - root)),
@@ -74,13 +81,14 @@ export function* equationHolds(
   ]);
   yield;
 
-  // All polynomials that are opened at zeta are folded into one, by a transcript that begins anew.
+  // Fold all polynomials that are opened at zeta into one, using a fresh transcript.
   const digests = [linearised, ...LRO, S[0], S[1], ...Qcp];
   const claimed = [linearised_value, ...values];
   const folding = transcript(curve);
   const v = folding("gamma", [zeta, ...digests, ...claimed, shifted_value]);
   const folded_value = claimed.reduceRight((total, value) => Fr.create(total * v + value), 0n);
-  // gnark draws the weight of the second opening at random. A hash of both openings and all before them does the same.
+  // gnark picks a random weight for the second opening. Hashing both openings and everything before them has
+  // the same effect.
   const weight = folding("weight", [opening, shifted_opening]);
   const openings = sum([
     [opening, 1n],

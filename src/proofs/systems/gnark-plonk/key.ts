@@ -1,5 +1,5 @@
-// A verifying key of gnark's PLONK. It is stored in gnark's JSON, with the head of a snarkjs key and without what follows from
-// the other fields.
+// Parses gnark PLONK verifying keys. We store them in gnark's JSON format, with snarkjs's header fields added
+// and derivable fields removed.
 
 import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G1, G2 } from "../../curves/curve.ts";
@@ -21,7 +21,7 @@ import {
 } from "../gnark/json.ts";
 import { byName } from "../plonk/setup.ts";
 
-/** The selectors are in the order of the transcript. */
+/** The selector names, in transcript order. */
 export const SELECTORS = ["Ql", "Qr", "Qm", "Qo", "Qk"] as const;
 export const KEY_FIELDS = [
   "Size",
@@ -35,7 +35,7 @@ export const KEY_FIELDS = [
   "commitment_hash",
 ];
 
-/** The scalar field of BN254 has no larger domain. */
+/** The largest evaluation domain in BN254's scalar field. */
 const SIZE_MAX = 2 ** 28;
 
 export type Three<Item> = readonly [Item, Item, Item];
@@ -52,7 +52,10 @@ export interface PlonkKey {
   /** The gate at `root` takes the hash of a commitment as a public input. */
   readonly commitments: readonly { readonly Qcp: G1; readonly root: bigint }[];
   readonly hash: ReturnType<typeof commitmentHash>;
-  /** The first power of the setup in G1, which need not be the curve's generator, and the first two in G2. */
+  /**
+   * The KZG setup: its first power in G1, which need not be the curve's generator, and its first two powers
+   * in G2.
+   */
   readonly kzg: { readonly generator: G1; readonly one: G2; readonly secret: G2 };
 }
 
@@ -69,7 +72,7 @@ export function commitmentCount({ Qcp }: Fields): number {
   return Array.isArray(Qcp) ? Qcp.length : 0;
 }
 
-/** Gives a key one form, whether it came as JSON, from a binary file, or from the store. */
+/** Normalizes a key to the stored format, whether it came from JSON, a binary file or storage. */
 export function storedKey(key: Fields): Fields {
   if (!("Kzg" in key)) {
     throw new Malformed('this is not a gnark PLONK key; Groth16 and snarkjs keys need a different "system"');
@@ -100,16 +103,18 @@ export function storedKey(key: Fields): Fields {
   };
 }
 
-/** Refuses a key that is malformed, or under which proofs would not bind the circuit and its inputs. */
+/**
+ * Parses a stored key. Throws if it is malformed, or if its proofs wouldn't bind the circuit and its inputs.
+ */
 export function parseKey(curve: Curve, key: Fields): PlonkKey {
   const { Fr } = curve;
   const [size, inputs] = [key.Size, Number(key.nPublic)];
   if (typeof size !== "number" || size < 2 || size > SIZE_MAX || 2 ** Math.round(Math.log2(size)) !== size)
     throw new Malformed(`Size is not a power of two from 2 to ${SIZE_MAX}`);
-  // Otherwise two inputs share a gate, and only their sum is bound.
+  // With more inputs than gates, two inputs would share a gate and the proof would bind only their sum.
   if (inputs > size) throw new Malformed("NbPublicVariables is above Size, the number of gates");
   const n = BigInt(size);
-  // The points are read before the numbers, so that a key for another curve is refused with that reason.
+  // Parse the points before the scalars, so that a key for a different curve produces an error that says so.
   const kzg = parseKzg(curve, fieldsOf(key.Kzg));
   const [w, u] = [
     parseElement(Fr, key.Generator, "Generator"),

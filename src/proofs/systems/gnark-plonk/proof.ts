@@ -1,4 +1,4 @@
-// A proof of gnark's PLONK, in gnark's JSON and in the words that its contracts take.
+// Parses gnark PLONK proofs, both from gnark's JSON and from the 32-byte words that its contracts accept.
 
 import type { Curve, G1 } from "../../curves/curve.ts";
 import { parseElement } from "../../curves/points.ts";
@@ -16,17 +16,23 @@ export interface PlonkProof {
   /** The three parts of the quotient. */
   readonly H: Three<G1>;
   readonly commitments: readonly G1[];
-  /** The value of the linearised polynomial at zeta. Contracts leave it out, because it follows from the rest. */
+  /**
+   * The value of the linearized polynomial at zeta. The contract format omits it, because it can be derived
+   * from the other fields.
+   */
   readonly linearised: bigint | undefined;
   /** The values of l, r, o, s1 and s2 at zeta, and then that of each commitment's selector. */
   readonly values: readonly bigint[];
   readonly opening: G1;
-  /** Z at w·zeta. */
+  /** The value of Z at w·zeta. */
   readonly shifted_value: bigint;
   readonly shifted_opening: G1;
 }
 
-/** Gives a proof one form, with all numbers as strings, which gnark reads back. Refuses unknown fields. */
+/**
+ * Normalizes a proof for storage, with all numbers as strings, which gnark can still read. Rejects unknown
+ * fields.
+ */
 export function storedProof(given: unknown, commitments: number): Fields {
   const proof = only(given, "the proof", PROOF_FIELDS, ["protocol", "curve"]);
   const batched = only(proof.BatchedProof, "BatchedProof", ["H", "ClaimedValues"]);
@@ -54,7 +60,9 @@ export function storedProof(given: unknown, commitments: number): Fields {
   };
 }
 
-/** gnark blinds every polynomial of a proof, so none of its points is infinity. */
+/**
+ * Parses a stored proof. Points at infinity are rejected, because gnark blinds every polynomial in a proof.
+ */
 export function parseProof(curve: Curve, proof: Fields, commitments: number): PlonkProof {
   const point = (value: unknown, name: string): G1 => readG1(curve, value, name);
   const [batched, shifted] = [fieldsOf(proof.BatchedProof), fieldsOf(proof.ZShiftedOpening)];
@@ -81,7 +89,7 @@ export function parseProof(curve: Curve, proof: Fields, commitments: number): Pl
 /** How many words `MarshalSolidity` writes. */
 export const contractWordCount = (commitments: number): number => 24 + 3 * commitments;
 
-/** The words of `MarshalSolidity`, of a verified proof. */
+/** Converts a verified proof to the words that gnark's `MarshalSolidity` would write. */
 export function contractWords(proof: Fields): unknown[] {
   const points = (...all: unknown[]): unknown[] => all.flat().flatMap((point) => affine(g1List(point)));
   const [batched, shifted] = [fieldsOf(proof.BatchedProof), fieldsOf(proof.ZShiftedOpening)];

@@ -1,4 +1,5 @@
-// The arguments of the Solidity verifiers that gnark exports: the bytes of `MarshalSolidity`, and the public inputs.
+// Formats calldata for gnark's Solidity verifiers: the output of `MarshalSolidity`, followed by the public
+// inputs.
 
 import { quotedWord, word } from "../circom/calldata.ts";
 

@@ -1,5 +1,6 @@
-// gnark's binary encoding on BN254, as `WriteTo` and `WriteRawTo` write it (gnark-crypto, `ecc/bn254/marshal.go`). Values come out
-// in the form of gnark's JSON, and are checked there. Numbers are big-endian, and a list begins with its length in four bytes.
+// Decodes gnark's binary encoding for BN254, as written by `WriteTo` and `WriteRawTo` (gnark-crypto,
+// `ecc/bn254/marshal.go`). Values are returned in gnark's JSON format, and validated later by the JSON
+// parsers. Numbers are big-endian, and lists have a four-byte length prefix.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToField } from "../../field.ts";
@@ -8,7 +9,7 @@ import type { Fields } from "../circom/protocol.ts";
 
 export const WORD_BYTES = 32;
 
-// The two highest bits of a point say how it is written.
+// The top two bits of a point are flags that identify its encoding.
 const FLAG_SHIFT = 254n;
 const UNCOMPRESSED = 0n;
 const INFINITY = 1n;
@@ -17,7 +18,7 @@ const LARGER_Y = 3n;
 const { Fp, Fp2 } = bn254.fields;
 const isLarger = (y: bigint): boolean => y > Fp.ORDER / 2n;
 
-/** The methods of a decoder throw `Malformed`. */
+/** Reads values sequentially from a binary file. Its methods throw `Malformed` on invalid input. */
 export class Decoder {
   readonly #bytes: Uint8Array;
   readonly #what: string;
@@ -25,8 +26,9 @@ export class Decoder {
   #roots_left: number;
 
   /**
-   * @param what names the bytes in errors, like "the proof"
-   * @param compressed_max limits the points that cost a square root, for callers that must not block their thread
+   * @param what What to call the data in error messages, such as "the proof".
+   * @param compressed_max The maximum number of compressed points. Each costs a square root, so callers that
+   *   must not block their thread should set this.
    */
   constructor(bytes: Uint8Array, what: string, compressed_max = Number.POSITIVE_INFINITY) {
     this.#bytes = bytes;
@@ -53,7 +55,10 @@ export class Decoder {
       throw this.refusal(`it has ${this.remaining} trailing ${this.remaining === 1 ? "byte" : "bytes"}`);
   }
 
-  /** A uint32 or uint64. One above 2^53 is rounded, and then beyond every limit. */
+  /**
+   * Reads a uint32 or uint64. Values above 2^53 are rounded, which is harmless because they exceed all of our
+   * limits anyway.
+   */
   integer(length: 4 | 8): number {
     return this.take(length).reduce((sum, byte) => sum * 256 + byte, 0);
   }
@@ -76,7 +81,7 @@ export class Decoder {
     return { X: String(x), Y: String(isLarger(root) === (flag === LARGER_Y) ? root : Fp.neg(root)) };
   }
 
-  /** Each coordinate is written as A1, then A0. */
+  /** Reads a G2 point. Each coordinate is encoded as A1 followed by A0. */
   g2(): Fields {
     const fields = ({ c0, c1 }: typeof Fp2.ZERO): Fields => ({ A0: String(c0), A1: String(c1) });
     const [flag, c1] = this.#head();

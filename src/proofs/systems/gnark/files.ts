@@ -1,5 +1,6 @@
-// gnark's binary files for BN254, read into the form of its JSON. They follow `marshal.go` in `backend/groth16/bn254` and
-// `backend/plonk/bn254`, and `backend/witness`. All functions throw `Malformed`.
+// Converts gnark's binary files for BN254 to its JSON format. The layouts follow `marshal.go` in
+// `backend/groth16/bn254` and `backend/plonk/bn254`, and `backend/witness`. All functions throw `Malformed`
+// on invalid input.
 
 import { readBytes } from "../../bytes.ts";
 import { Malformed } from "../../malformed.ts";
@@ -12,21 +13,27 @@ import { COMMITMENTS_MAX } from "./hashes.ts";
 const KEY_BYTES_MAX = 500_000;
 const PROOF_BYTES_MAX = 4_096;
 const WITNESS_BYTES_MAX = 12 + SIGNALS_MAX * WORD_BYTES;
-/** The router reads a key without a pause. This many square roots take about as long as three pairing checks. */
+/**
+ * The router decodes a key without yielding, so we limit its compressed points. This many square roots take
+ * about as long as three pairing checks.
+ */
 const COMPRESSED_POINTS_MAX = 128;
-/** The constant, the public inputs and the hashes of the commitments. */
+/** The public wires are the constant 1, the public inputs, and one hash per commitment. */
 const PUBLIC_WIRES_MAX = 1 + SIGNALS_MAX + COMMITMENTS_MAX;
-/** A key of PLONK holds the lines of the Miller loop for its two points of G2, which follow from those points. */
+/**
+ * The size of the precomputed Miller loop lines in a PLONK key. We skip them, because they can be derived
+ * from its two G2 points.
+ */
 const LINES_BYTES = 2 * 2 * 66 * 4 * WORD_BYTES;
-/** The linearised polynomial, l, r, o, s1 and s2. */
+/** How many evaluations every proof claims: the linearized polynomial, l, r, o, s1 and s2. */
 export const PLONK_VALUES = 6;
 
-/** A key as a definition has it: "0x" and the bytes of its file. */
+/** Creates a decoder for a binary key, which a definition supplies as 0x-prefixed hex. */
 export function keyDecoder(text: string): Decoder {
   return new Decoder(readBytes(text, "the key", KEY_BYTES_MAX), "the key", COMPRESSED_POINTS_MAX);
 }
 
-/** Reads `{"proof": "0x…"}`, and returns anything else as it is. */
+/** Decodes a binary proof of the form `{"proof": "0x…"}`. Any other value is returned unchanged. */
 export function* decodedProof(proof: unknown, read: (from: Decoder) => Fields): Steps<unknown> {
   if (!isObject(proof) || !("proof" in proof)) return proof;
   only(proof, "the proof", ["proof"]);
@@ -34,7 +41,10 @@ export function* decodedProof(proof: unknown, read: (from: Decoder) => Fields): 
   return yield* inItsOwnTurn(() => read(new Decoder(bytes, "the proof")));
 }
 
-/** Whether a key's file is for PLONK, which begins with a small number. That of Groth16 begins with a point. */
+/**
+ * Tells PLONK key files from Groth16 ones. A PLONK key starts with a small integer, while a Groth16 key
+ * starts with a point.
+ */
 export function isPlonkKey(bytes: Uint8Array): boolean {
   return bytes.subarray(0, 4).every((byte) => byte === 0);
 }
@@ -42,12 +52,12 @@ export function isPlonkKey(bytes: Uint8Array): boolean {
 export function groth16Key(from: Decoder): Fields {
   const [Alpha, , Beta, Gamma, , Delta] = [from.g1(), from.g1(), from.g2(), from.g2(), from.g1(), from.g2()];
   const key = { G1: { Alpha, K: from.list(PUBLIC_WIRES_MAX, () => from.g1()) }, G2: { Beta, Gamma, Delta } };
-  // Before 0.9, the file ends here.
+  // Files from gnark versions before 0.9 end here.
   if (from.remaining === 0) return key;
   const PublicAndCommitmentCommitted = from.list(COMMITMENTS_MAX, () =>
     from.list(PUBLIC_WIRES_MAX, () => from.integer(8)),
   );
-  // Up to 0.10 there is one commitment key, so no length of a list comes before it.
+  // gnark 0.10 and earlier write a single commitment key, without a length prefix.
   const commitment_keys =
     from.remaining % WORD_BYTES === 0
       ? { CommitmentKey: { G: from.g2(), GRootSigmaNeg: from.g2() } }
@@ -56,7 +66,10 @@ export function groth16Key(from: Decoder): Fields {
   return { ...key, PublicAndCommitmentCommitted, ...commitment_keys };
 }
 
-/** Also reads what `MarshalSolidity` writes, which has no length before the commitments, and ends early if there are none. */
+/**
+ * Decodes a Groth16 proof. This also accepts the output of `MarshalSolidity`, which has no length prefix for
+ * the commitments, and omits them and their proof of knowledge if there are none.
+ */
 export function groth16Proof(from: Decoder): Fields {
   const proof = { Ar: from.g1(), Bs: from.g2(), Krs: from.g1() };
   if (from.remaining === 0) return proof;
@@ -71,7 +84,7 @@ export function groth16Proof(from: Decoder): Fields {
 
 export function plonkKey(from: Decoder): Fields {
   let Size = from.integer(8);
-  // Newer files begin with 0 and the version of their form.
+  // Newer files start with 0, followed by a format version.
   if (Size === 0) {
     const version = from.integer(8);
     if (version !== 1)
@@ -104,7 +117,7 @@ export function plonkKey(from: Decoder): Fields {
 }
 
 export function plonkProof(from: Decoder): Fields {
-  // The two lengths of lists add eight bytes to the words.
+  // A valid file has two four-byte list lengths, so its size is never a multiple of the word size.
   if (from.remaining % WORD_BYTES === 0)
     throw from.refusal("its list lengths are missing. Write it with WriteTo instead of MarshalSolidity");
   const proof = {
@@ -122,7 +135,7 @@ export function plonkProof(from: Decoder): Fields {
   return proof;
 }
 
-/** The signals of "0x" and the bytes of a public witness. */
+/** Decodes the signals from a binary public witness, given as 0x-prefixed hex. */
 export function publicWitness(text: string): string[] {
   const from = new Decoder(readBytes(text, "the public witness", WITNESS_BYTES_MAX), "the public witness");
   const [public_count, secret_count] = [from.integer(4), from.integer(4)];

@@ -7,15 +7,20 @@ import { hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { bytesToField, FIELD_ORDER, fieldToHex } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 
-/** Each commitment of Groth16 costs a pairing. gnark's own gadgets share a single one. */
+/**
+ * The maximum number of commitments in a key. In Groth16, each one costs a pairing. gnark's own gadgets all
+ * share one commitment.
+ */
 export const COMMITMENTS_MAX = 16;
 
 export const COMMITMENT_HASHES = ["default", "keccak256", "sha256"] as const;
 
-/** RFC 9380 takes 16 bytes more than an element has, so that the reduction has no bias. */
+/**
+ * RFC 9380 expands the hash to 16 bytes more than a field element, so that reducing it introduces no bias.
+ */
 const EXPANDED_BYTES = 48;
 
-/** 32 bytes for each number, big-endian. A point is its x and y. */
+/** Encodes each number as 32 big-endian bytes. To encode a point, pass its x and y coordinates. */
 export function wordsOf(numbers: readonly bigint[]): Uint8Array {
   return hexToBytes(numbers.map((number) => fieldToHex(number).slice(2)).join(""));
 }
@@ -27,7 +32,10 @@ export function hashToScalar(bytes: Uint8Array, tag: string): bigint {
   return reduced(expand_message_xmd(bytes, utf8ToBytes(tag), EXPANDED_BYTES, sha256));
 }
 
-/** A prover chooses the hash by an option, of which gnark's key says nothing. Only the default uses `tag`. */
+/**
+ * Returns the function that hashes a commitment to a scalar. In gnark, this is a prover option that the key
+ * doesn't record. Only the default hash uses `tag`.
+ */
 export function commitmentHash(name: unknown, tag: string): (numbers: readonly bigint[]) => bigint {
   switch (name) {
     case undefined:
@@ -41,7 +49,10 @@ export function commitmentHash(name: unknown, tag: string): (numbers: readonly b
   }
 }
 
-/** A wrong hash looks like any other invalid proof, and is by far the likeliest cause of one. */
+/**
+ * Creates an error that suggests checking `commitment_hash`. We can't tell a hash mismatch from any other
+ * invalid proof, but it is by far the most likely cause.
+ */
 export function otherHash(name: unknown, what: string): Malformed {
   return new Malformed(
     `${what}; check that the prover hashes its commitments with the circuit's commitment_hash (${name ?? "default"})`,

@@ -10,24 +10,35 @@ const LEVELS_MAX = 32;
 
 export const fieldsOf = (value: unknown): Fields => (isObject(value) ? value : {});
 
-/** Go writes null for an empty list. */
+/**
+ * Checks that `value` is a list of the given length. Null counts as empty, because that is how Go serializes
+ * a nil slice.
+ */
 export function listOf(value: unknown, name: string, length: number): readonly unknown[] {
   const list = value ?? [];
   if (Array.isArray(list) && list.length === length) return list;
   throw new Malformed(`${name} is not a list of length ${length}`);
 }
 
-/** Short numbers have no quotes. Anything else is returned as it is, for the checks that follow. */
+/**
+ * Converts small numbers, which gnark writes without quotes, to strings. Other values pass through and are
+ * validated later.
+ */
 const text = (value: unknown): unknown => (Number.isSafeInteger(value) ? String(value) : value);
 
-/** gnark writes the scalars just below the field's order as negative numbers. */
+/**
+ * Converts a scalar to a decimal string. gnark writes scalars just below the field order as negative numbers.
+ */
 export function scalarText(value: unknown, order: bigint = bn254.Fr.ORDER): unknown {
   return Number.isSafeInteger(value) && Number(value) < 0
     ? String(order + BigInt(Number(value)))
     : text(value);
 }
 
-/** The public witness has the shape of the circuit's struct. A secret array keeps its place, filled with null. */
+/**
+ * Flattens a JSON public witness, which mirrors the circuit's struct, into a list of signals. Secret arrays
+ * appear in it filled with nulls, which we drop.
+ */
 export function witnessSignals(witness: unknown, order?: bigint): unknown[] {
   const leaves = (value: unknown, levels: number): unknown[] =>
     typeof value === "object" && value !== null && levels > 0
@@ -36,7 +47,7 @@ export function witnessSignals(witness: unknown, order?: bigint): unknown[] {
   return leaves(witness, LEVELS_MAX).filter((leaf) => leaf !== null);
 }
 
-/** A point of G1 as snarkjs writes it. */
+/** Converts a G1 point to snarkjs format. */
 export function g1List(point: unknown): unknown[] {
   const { X, Y } = fieldsOf(point);
   return [text(X), text(Y), "1"];
@@ -47,7 +58,7 @@ export function g2List(point: unknown): unknown[][] {
   return [X, Y, { A0: 1, A1: 0 }].map(fieldsOf).map(({ A0, A1 }) => [text(A0), text(A1)]);
 }
 
-/** The point with its numbers as strings, so that it has one form. Throws `Malformed` if it has other fields. */
+/** Normalizes a G1 point's coordinates to strings. Throws `Malformed` if it has unknown fields. */
 export function g1Fields(point: unknown, name: string): Fields {
   const { X, Y } = only(point, name, ["X", "Y"]);
   return { X: text(X), Y: text(Y) };
@@ -70,7 +81,7 @@ export function isInfinity(point: unknown): boolean {
 export const readG1 = (curve: Curve, point: unknown, name: string): G1 => parseG1(curve, g1List(point), name);
 export const readG2 = (curve: Curve, point: unknown, name: string): G2 => parseG2(curve, g2List(point), name);
 
-/** Accepts infinity too, because a commitment to values that are all 0 is that point. */
+/** Like `readG1`, but also accepts the point at infinity, which is the commitment to all-zero values. */
 export function readG1OrInfinity(curve: Curve, point: unknown, name: string): G1 {
   return isInfinity(point) ? curve.sum([]) : readG1(curve, point, name);
 }

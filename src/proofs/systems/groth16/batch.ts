@@ -1,8 +1,11 @@
-// Verifies the proofs that wait for one key together. The product of their equations, each raised to a random weight, needs one
-// pairing for each proof and three for all. With weights of 128 bits, it holds for a bad proof once in 2^128 times.
+// Batch verification of pending Groth16 proofs that share a key.
 //
-// No verification depends on another: each one whose turn has come takes the key's batch a step further, until its own proof is
-// decided. So one that is abandoned strands no other. A lone proof needs no batch, and loses no time.
+// We raise each proof's equation to a random weight and multiply them all together. That takes one pairing
+// per proof, plus three for the batch. With 128-bit weights, an invalid proof passes with probability 2^-128.
+//
+// No single request owns the batch. Whichever verification runs next advances it by one step, until its own
+// proof is decided, so an abandoned request can't strand the others. A lone proof is verified immediately,
+// without a batch.
 
 import {
   type Curve,
@@ -20,13 +23,22 @@ import type { Equation } from "../circom/protocol.ts";
 import type { KeyPoints } from "./key.ts";
 
 const WEIGHT_BYTES = 16;
-/** Abandoned proofs stay until a batch takes them. Beyond this number, a proof joins them only when its turn comes. */
+/**
+ * Bounds the waiting set, in which abandoned proofs stay until a batch picks them up. Once it is full, a new
+ * proof joins only when its own verification is scheduled.
+ */
 const WAITING_MAX = 256;
-/** Smaller batches save too little to pay for their weights. */
+/**
+ * The size below which failures don't shrink the batch. Smaller batches don't save enough to cover the cost
+ * of the weights.
+ */
 const BATCH_MIN = 4;
-/** A batch has a fixed cost of about three proofs. So it stays open until it is full, or has not grown for so many steps. */
+/**
+ * A batch stays open until it is full or hasn't grown for this many steps. Waiting pays off because each
+ * batch has a fixed cost of about three proofs.
+ */
 const IDLE_STEPS_MAX = 16;
-/** A batch also closes after this time, because on some runtimes the pause after a step is long. */
+/** A batch also closes after this long, because yielding between steps is slow on some runtimes. */
 const OPEN_MS_MAX = 100;
 
 interface Claim {
@@ -34,25 +46,29 @@ interface Claim {
   readonly a: G1;
   readonly b: G2;
   readonly c: G1;
-  /** The factors of IC: 1, then the signals. */
+  /** The coefficients of the key's IC points: 1, followed by the signals. */
   readonly factors: readonly bigint[];
-  /** "alone": its points are in their subgroups, and no batch has shown it valid. */
+  /** "alone" means that the proof passed its subgroup checks, but still has to be verified individually. */
   state: "waiting" | "alone" | "valid" | Malformed;
 }
 
 /** A proof that is part of a batch. Its points are in their subgroups. */
 interface Weighted {
   readonly weight: bigint;
-  /** The point is multiplied by the proof's weight. */
+  /** The claim's point `a`, multiplied by `weight`. */
   readonly a: G1;
 }
 
 export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }: KeyPoints): Equation {
-  // With more signals, their sum is most of the work, and too long for one step.
+  // Don't batch keys with many signals. Summing the signals would dominate the cost, and take too long for
+  // one step.
   const batch_max = IC.length <= POINTS_PER_STEP ? curve.proofsPerStep : 1;
   const waiting = new Set<Claim>();
   const batch = new Map<Claim, Weighted>();
-  /** All proofs of a failed batch are verified again. So a failure halves the next batch, and a success adds one. */
+  /**
+   * The current batch size limit. A failed batch means verifying all of its proofs again, so each failure
+   * halves the limit and each success raises it by one.
+   */
   let batch_size = batch_max;
   let idle_steps = 0;
   let opened_at = 0;
@@ -70,18 +86,22 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     ]);
   }
 
-  /** Weights do not replace the subgroup checks, because a component of small order would vanish under many weights. */
+  /**
+   * Every proof needs its own subgroup checks, even in a batch, because many weights would cancel out a
+   * small-order component.
+   */
   function checkSubgroups({ a, b, c }: Claim): Claim["state"] {
     if (!curve.inG1(a)) return outsideSubgroup("pi_a");
     if (!curve.inG2(b)) return outsideSubgroup("pi_b");
     return curve.inG1(c) ? "alone" : outsideSubgroup("pi_c");
   }
 
-  /** Filling the batch is a step of its own, because it is a third of the work. */
+  /** Moves waiting proofs into the batch. This is a third of the total work, so it gets its own step. */
   function fill(own: Claim): void {
     if (batch.size === 0) opened_at = Date.now();
     idle_steps++;
-    // Under overload the oldest proofs are abandoned ones. Behind them, each request would miss its deadline too.
+    // Put the caller's proof first. Under overload, the oldest proofs have already been abandoned, and
+    // queueing behind them would make every other request miss its deadline too.
     const queue = waiting.has(own) ? new Set([own, ...waiting]) : waiting;
     for (const claim of [...queue].slice(0, batch_size - batch.size)) {
       waiting.delete(claim);
@@ -106,7 +126,10 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     batch_size = Math.min(batch_max, isValid ? batch_size + 1 : Math.max(BATCH_MIN, batch_size >> 1));
   }
 
-  /** Returns whether the step went to a batch. */
+  /**
+   * Advances verification by one step. Returns false if `own` was the only waiting proof, so that no batch
+   * was needed.
+   */
   function takeTurn(own: Claim): boolean {
     if (!batch.has(own)) waiting.add(own);
     if (batch.size === 0 && waiting.size === 1) {
@@ -129,7 +152,8 @@ export function batchedEquation(curve: Curve, { alpha, beta, gamma, delta, IC }:
     };
     const is = (state: Claim["state"]): boolean => claim.state === state;
     if (batch_max > 1 && waiting.size < WAITING_MAX) waiting.add(claim);
-    // After any other verdict there may be more to do: SP1 tries a second hash.
+    // Only a valid proof counts as decided. Any other outcome may need more work, such as SP1's retry with a
+    // second hash.
     yield () => is("valid");
     if (is("waiting") || is("alone")) yield;
     while (is("waiting")) if (takeTurn(claim) && !is("valid")) yield;

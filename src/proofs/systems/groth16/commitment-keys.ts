@@ -1,4 +1,5 @@
-// The part of a Groth16 key that gnark adds for its commitments. `commitments.ts` verifies with it.
+// Parses the fields that gnark adds to a Groth16 key for commitments. `commitments.ts` uses them for
+// verification.
 
 import { bn254 } from "../../curves/bn254.ts";
 import type { Curve, G2 } from "../../curves/curve.ts";
@@ -18,7 +19,10 @@ interface CommitmentKeys {
   readonly G: G2;
   readonly commitments: readonly {
     readonly GSigmaNeg: G2;
-    /** Places in the public wires: 0 is the constant, then come the signals, then the hashes of earlier commitments. */
+    /**
+     * Indexes into the public wires. Wire 0 is the constant, followed by the signals and then the hashes of
+     * earlier commitments.
+     */
     readonly wires: readonly number[];
   }[];
   readonly hash: ReturnType<typeof commitmentHash>;
@@ -28,7 +32,9 @@ export function commitmentCount({ PublicAndCommitmentCommitted: committed }: Fie
   return Array.isArray(committed) ? committed.length : 0;
 }
 
-/** Refuses keys with which a prover could change what it has committed to. */
+/**
+ * Parses the commitment keys, rejecting any that would let a prover change the values it has committed to.
+ */
 export function* parseCommitmentKeys(curve: Curve, key: Fields): Steps<CommitmentKeys> {
   if (curve.name !== bn254.name) throw new Malformed("gnark's commitments are supported on BN254 only");
   const count = commitmentCount(key);

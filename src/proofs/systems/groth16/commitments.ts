@@ -1,9 +1,11 @@
-// gnark's extension of Groth16, which its range checks, lookups and emulated fields use (`backend/groth16/bn254/verify.go`).
-// The prover commits to some secret wires with points D[i]. Each is hashed, together with the public wires that the key lists
-// for it, to one more public input, and is added to the sum of the inputs. A proof of knowledge shows that each D[i] is made of
-// its own wires only:
+// Verifies gnark's commitment extension to Groth16 (`backend/groth16/bn254/verify.go`), which its range
+// checks, lookups and emulated fields use.
 //
-//   e(Pok, G) · product of e(r^i · D[i], GSigmaNeg[i]) = 1, where r is a hash of the new inputs
+// The prover commits to some secret wires with points D[i]. Each D[i] is hashed with the public wires that
+// the key lists for it, and the hash becomes an extra public input. D[i] is also added to the sum of the
+// inputs. A proof of knowledge shows that each D[i] covers only its own wires:
+//
+// e(Pok, G) · product of e(r^i · D[i], GSigmaNeg[i]) = 1, where r is a hash of the extra inputs
 
 import { type Curve, type Pair, sumInSteps, type Term } from "../../curves/curve.ts";
 import { Malformed } from "../../malformed.ts";
@@ -30,7 +32,8 @@ export function* committedEquation(curve: Curve, key: Fields): Steps<Equation> {
       readG2(curve, proof.Bs, "Bs"),
       readG1(curve, proof.Krs, "Krs"),
     ];
-    // Up to 0.10, a commitment to public wires only, or to zeros, is infinity, and so is its proof of knowledge.
+    // In gnark 0.10 and earlier, a commitment that covers only public wires or zeros is the point at
+    // infinity, and so is its proof of knowledge.
     const knowledge = readG1OrInfinity(curve, proof.CommitmentPok, "CommitmentPok");
     const given = listOf(proof.Commitments, "Commitments", commitments.length);
     const factors = [1n, ...signals];
@@ -48,7 +51,8 @@ export function* committedEquation(curve: Curve, key: Fields): Steps<Equation> {
     );
     if (!curve.pairingsCancel([...weighted, [knowledge, G]])) {
       const reason = "CommitmentPok does not prove knowledge of the commitments";
-      // With one commitment, no hash enters this equation.
+      // With a single commitment, this equation doesn't depend on the hash, so a wrong hash can't be the
+      // cause.
       throw pairs.length > 1 ? otherHash(key.commitment_hash, reason) : new Malformed(reason);
     }
     yield;

@@ -1,5 +1,6 @@
-// gnark's keys and proofs of Groth16, from its JSON or its binary files. They become those of snarkjs, whose checks then apply.
-// Only a proof with commitments stays in gnark's JSON: snarkjs could not verify it, and gnark reads it back.
+// Converts gnark's Groth16 keys and proofs, from JSON or binary, to snarkjs format so that the same checks
+// apply. Proofs with commitments stay in gnark's JSON format, because snarkjs couldn't verify them anyway,
+// and gnark can read that format.
 
 import type { Curve } from "../../curves/curve.ts";
 import { curves } from "../../curves/index.ts";
@@ -79,10 +80,12 @@ function commitmentFields({
   CommitmentKey,
   CommitmentInfo,
 }: Fields): Fields {
-  // Read without its commitment, such a key would take the challenge for a public signal, which the prover chooses.
+  // If we ignored the commitment, its challenge would be treated as an ordinary public signal, which the
+  // prover could choose freely.
   if (!isEmpty(fieldsOf(CommitmentInfo).Committed))
     throw new Malformed("it contains a commitment from gnark 0.8: regenerate the keys with a later version");
-  // Up to 0.10, gnark writes a `CommitmentKey` also for a circuit that has no commitment.
+  // gnark 0.10 and earlier write a `CommitmentKey` even if the circuit has no commitments, so ignore that
+  // field here.
   if (isEmpty(committed) && isEmpty(CommitmentKeys)) return {};
   if (!Array.isArray(committed)) throw new Malformed("PublicAndCommitmentCommitted is not a list");
   const keys =
@@ -92,13 +95,14 @@ function commitmentFields({
   return {
     PublicAndCommitmentCommitted: committed.map((wires) => wires ?? []),
     CommitmentKeys: keys.map((key, i) => {
-      // 0.11 says `GSigma` and means the same.
+      // gnark 0.11 calls this field `GSigma`.
       const { G, GSigma, GSigmaNeg = GSigma, GRootSigmaNeg } = fieldsOf(key);
       if (G === undefined)
         throw new Malformed(
           "the JSON has no commitment key, because gnark 0.9 omits it: use the key's binary file",
         );
-      // The older key holds G and G^(-1/σ). Read backwards, that is a point and its (-σ)th power, as in the newer one.
+      // Older keys contain G and G^(-1/σ). Swapping them gives a point and its (-σ)th power, which is what
+      // newer keys contain.
       const [base, power] = GRootSigmaNeg === undefined ? [G, GSigmaNeg] : [GRootSigmaNeg, G];
       const name = `a point of commitment key ${i}`;
       return { G: g2Fields(base, name), GSigmaNeg: g2Fields(power, name) };
@@ -106,7 +110,7 @@ function commitmentFields({
   };
 }
 
-/** gnark does not name the curve. */
+/** Finds the curve that a point lies on, because gnark's formats don't identify the curve. */
 function curveWith(point: unknown): Curve | undefined {
   return curves.find((curve) => {
     const [x, y] = g1List(point).map((coordinate) => parseDecimal(coordinate, curve.Fp.ORDER));

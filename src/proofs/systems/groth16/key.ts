@@ -1,4 +1,5 @@
-// A Groth16 verifying key as snarkjs exports it. A key can be well-formed and still let anyone prove anything.
+// Parses and validates Groth16 verifying keys in snarkjs format. Checking the format isn't enough, because a
+// well-formed key can still allow forged proofs.
 
 import { type Curve, type G1, type G2, POINTS_PER_STEP } from "../../curves/curve.ts";
 import { isSameOrNegated, parseG1, parseG2, parseOnCurve } from "../../curves/points.ts";
@@ -7,7 +8,7 @@ import { inParts, type Steps } from "../../steps.ts";
 import { type Fields, isEmpty, NO_FIRST_PHASE } from "../circom/protocol.ts";
 import { COMMITMENT_KEY_FIELDS, commitmentCount, parseCommitmentKeys } from "./commitment-keys.ts";
 
-/** Fields that verification does not need are left out here. */
+/** The fields of a key that verification needs. */
 export interface VerifyingKey {
   readonly protocol: string;
   readonly curve: string;
@@ -33,7 +34,10 @@ const NO_SECOND_PHASE =
   "phase 2 of the trusted setup has no contribution, so anyone can forge proofs. " +
   "Run `snarkjs zkey contribute` and export the verifying key again";
 
-/** Leaves the subgroup checks of IC to `checkKey`: on BLS12-381 they take seconds for a large key. */
+/**
+ * Parses a key's points. The subgroup checks for IC are left to `checkKey`, because they take seconds for a
+ * large BLS12-381 key.
+ */
 export function* parseKey(curve: Curve, key: Fields): Steps<KeyPoints> {
   const parts = yield* inParts(signalPoints(key), POINTS_READ_PER_STEP, (part, offset) =>
     part.map((point, i) => parseOnCurve(curve, point, `IC[${offset + i}]`)),
@@ -50,7 +54,8 @@ export function* parseKey(curve: Curve, key: Fields): Steps<KeyPoints> {
 export function* checkKey(curve: Curve, key: Fields): Steps<void> {
   refuseUnknownCommitments(key);
   if (commitmentCount(key) > 0) yield* parseCommitmentKeys(curve, key);
-  // This check comes before the points are read, because such a key has points at infinity, and that error would say less.
+  // Check this before parsing the points. A forgeable key can contain points at infinity, which would produce
+  // a less helpful error.
   refuseForgeable(curve, key);
   yield* parseKey(curve, key);
   yield;
@@ -67,7 +72,10 @@ function signalPoints(key: Fields): readonly unknown[] {
   throw new Malformed(`IC has ${points} points, but must have nPublic + ${more} (nPublic is ${nPublic})`);
 }
 
-/** Tools that convert gnark's keys have names of their own. Verified without its commitments, such a key would refuse every proof. */
+/**
+ * Rejects commitment fields that we don't recognize, such as those written by tools that convert gnark keys.
+ * If we ignored them, every proof would fail verification.
+ */
 function refuseUnknownCommitments(key: Fields): void {
   const known = commitmentCount(key) > 0 ? COMMITMENT_KEY_FIELDS : [];
   const used = Object.keys(key).find(
@@ -79,7 +87,10 @@ function refuseUnknownCommitments(key: Fields): void {
     );
 }
 
-/** With delta = ±gamma, (alpha, beta, ∓IC) is a proof of every statement. With beta = ±gamma or ±delta, two pairings merge too. */
+/**
+ * Rejects keys that obviously allow forgery. If delta = ±gamma, then (alpha, beta, ∓IC) proves any statement.
+ * If beta = ±gamma or ±delta, two pairings merge in a similar way.
+ */
 function refuseForgeable(curve: Curve, { vk_alpha_1, vk_beta_2, vk_gamma_2, vk_delta_2 }: Fields): void {
   const { g1, g2 } = curve.generators;
   const refuse = (a: unknown, b: unknown, reason: string): void => {

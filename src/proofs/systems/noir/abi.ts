@@ -1,12 +1,13 @@
-// The ABI of a Noir program: the types of the parameters of `main` and of its return value. Each value is a list of words, and the
-// public inputs of a proof are the words of the public parameters in their order, then those of the return value.
+// The ABI of a Noir program, which describes the parameter and return types of `main`. Each value is encoded
+// as a list of field elements ("words"). A proof's public inputs are the words of the public parameters, in
+// order, followed by those of the return value.
 
 import * as z from "zod";
 import { isNestedUpTo } from "../fields.ts";
 
-/** The length of an ABI is limited, because pools read the ABIs of all circuits in one list. */
+/** We limit the size of an ABI, because pools fetch the ABIs of all circuits in a single list. */
 const ABI_LENGTH_MAX = 100_000;
-/** A level of an input takes up to three in its type. */
+/** The nesting limit for an ABI. Each level of nesting in an input can take three levels in its type. */
 const LEVELS_MAX = 100;
 
 export type AbiType =
@@ -20,7 +21,7 @@ export type AbiType =
       readonly fields: readonly { readonly name: string; readonly type: AbiType }[];
     };
 
-/** `return` is a keyword of Noir, so no parameter has the name of the return value. */
+/** The name that we give the return value. It is a Noir keyword, so it can't collide with a parameter. */
 export const RETURN = "return";
 
 const name = z
@@ -49,7 +50,10 @@ const abiType: z.ZodType<AbiType> = z.lazy(() =>
 
 const DATA_BUS = "bb cannot prove programs with call_data or return_data";
 
-/** Drops what does not change the meaning of a value: the paths of structs, and the messages of assertions. */
+/**
+ * The ABI schema. It strips fields that don't affect how values are encoded, such as struct paths and
+ * assertion messages.
+ */
 const types = z
   .object({
     parameters: z.array(
@@ -75,7 +79,7 @@ const types = z
   });
 export type Abi = z.output<typeof types>;
 
-/** The depth is checked first, because the schema of types calls itself. */
+/** Checks the nesting depth first, because the type schema is recursive. */
 export const abi = z
   .looseObject({})
   .refine((given) => isNestedUpTo(LEVELS_MAX, given), { error: "is nested too deeply", abort: true })
@@ -104,7 +108,7 @@ export interface Signal {
   readonly count: number;
 }
 
-/** The public inputs, as the definitions of other circuits list them. */
+/** Lists an ABI's public inputs in the `signals` format that other circuit definitions use. */
 export function signalsOf({ parameters, return_type }: Abi): Signal[] {
   return [
     ...parameters

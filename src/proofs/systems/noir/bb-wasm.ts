@@ -1,7 +1,9 @@
-// Verifies UltraHonk proofs with the single-threaded WebAssembly of @aztec/bb.js, through its function `bbapi`, which takes and
-// returns MessagePack. The module is built without C++ exceptions: an error leaves through an import and unwinds nothing, so the
-// instance has lost stack and heap afterwards. It is then reset to a copy of its first state, because each new instance would leave
-// much for the garbage collector.
+// Verifies UltraHonk proofs with the single-threaded WebAssembly build from @aztec/bb.js. We call its `bbapi`
+// function, which accepts and returns MessagePack.
+//
+// The module is built without C++ exceptions. It reports errors by calling an import that throws, which skips
+// unwinding and leaks stack and heap. After an error, we restore a snapshot of the instance's initial state,
+// because creating a new instance each time would produce a lot of garbage.
 
 import { decode, encode } from "@msgpack/msgpack";
 import { concatBytes, hexToBytes } from "@noble/hashes/utils.js";
@@ -9,7 +11,10 @@ import type { Steps } from "../../steps.ts";
 import { TARGETS, type Target, wordOf, wordsIn } from "./format.ts";
 import { STACK_POINTER } from "./stack-pointer.ts";
 
-/** `src/noir.ts` is bundled apart from the Worker, so it hands the compiled module over under a global name. */
+/**
+ * `src/noir.ts` is bundled separately from the Worker, so it passes us the compiled module through this
+ * global.
+ */
 const MODULE = Symbol.for("troika.bb");
 
 /** A verifier needs only two points of the CRS: the generator of G1, and this point of G2 from Aztec's Ignition ceremony. */
@@ -19,9 +24,12 @@ const IGNITION_G2 =
   "22febda3c0c0632a56475b4214e5615e11e6dd3f96e6cea2854a87d4dacc5e55" +
   "04fc6369f7110fe3d25156c1bb9a72859cf2a04641f99ba4ee413c80da6a5fe4";
 
-/** The sizes are in pages of 64 KiB. */
+/** The instance's memory limits, in 64 KiB pages. */
 const MEMORY = { initial: 37, maximum: 256 };
-/** The first state has a heap for the largest statement, because a reset cannot take back pages that were added later. */
+/**
+ * We grow the heap enough for the largest statement before taking the snapshot, because a reset can't release
+ * pages that are added later.
+ */
 const HEAP_BYTES = 3 * 2 ** 20;
 const POINTER_BYTES = 4;
 
@@ -45,7 +53,10 @@ const { WebAssembly: wasm } = globalThis as unknown as {
 };
 const globals = globalThis as { [MODULE]?: object | undefined };
 
-/** bb has given up on its input. Any other error, such as a lack of memory, says nothing about the proof. */
+/**
+ * Thrown when bb rejects its input. Other errors, such as running out of memory, don't mean that the proof is
+ * invalid.
+ */
 class BbError extends Error {}
 
 let instance: Bb | undefined;
@@ -74,7 +85,7 @@ class Bb {
       },
       wasi_snapshot_preview1: {
         random_get: (at: number, length: number) => {
-          // bb keeps random bytes for later, and a reset must not make it use them twice.
+          // bb buffers random bytes. If they ended up in the snapshot, it would reuse them after every reset.
           if (this.#first === undefined)
             throw new Error("bb's WebAssembly module requested randomness during startup");
           crypto.getRandomValues(this.#bytes.subarray(at, at + length));
@@ -97,7 +108,7 @@ class Bb {
     this.#first = { bytes: this.#bytes.slice(), stack: this.#exports[STACK_POINTER].value };
   }
 
-  /** Returns whether the instance is as it was before its first proof. */
+  /** Restores the initial snapshot. Returns false if that is impossible because the memory has grown. */
   reset(): boolean {
     if (this.#bytes.length !== this.#first.bytes.length) return false;
     this.#bytes.set(this.#first.bytes);
@@ -105,7 +116,7 @@ class Bb {
     return true;
   }
 
-  /** A view is empty once the memory has grown, so none is kept. */
+  /** Creates a fresh view each time, because growing the memory invalidates existing views. */
   get #bytes(): Uint8Array<ArrayBuffer> {
     return new Uint8Array(this.#memory.buffer);
   }
@@ -113,7 +124,8 @@ class Bb {
   call(command: string, fields: object): Readonly<Record<string, unknown>> {
     const { bbmalloc, bbfree, bbapi } = this.#exports;
     const request = encode([[command, fields]]);
-    // bb writes the address and the length of its answer in front of the request. Zeros there make it allocate the answer.
+    // We reserve two words before the request, where bb writes its response's address and length. Zeroing
+    // them tells bb to allocate the response itself.
     const head = 2 * POINTER_BYTES;
     const at = bbmalloc(head + request.length);
     if (at === 0) throw new Error("bb's WebAssembly module has no memory left");
@@ -145,16 +157,20 @@ function startBb(): Bb {
   return new Bb(module);
 }
 
-/** The caller has checked all lengths. Throws only if the verifier itself fails, which must not count against a proof. */
+/**
+ * Verifies a proof whose lengths the caller has already checked. Throws only if the verifier itself fails,
+ * which must not be treated as an invalid proof.
+ */
 export function* bbVerifies({ target, key, proof, public_inputs }: Claim): Steps<boolean> {
   if (instance === undefined) {
-    // The runtime compiles each function when it is first called, so the first start takes as long as a proof.
+    // Give startup its own step. The runtime compiles functions lazily, so the first startup takes as long as
+    // verifying a proof.
     instance = startBb();
     yield;
   }
-  // A malformed proof of another request may have come between.
+  // While we yielded, another request's malformed proof may have caused the instance to be discarded.
   const bb = instance ?? startBb();
-  // The instance is kept only after a call that returns, or after a reset.
+  // Discard the instance unless the call returns normally or we can reset it.
   instance = undefined;
   const { hash, zero_knowledge } = TARGETS[target];
   try {

@@ -1,5 +1,6 @@
-// The keys and proofs of UltraHonk as bb 5 writes them: lists of words of 32 bytes. Each major version of bb has had a format of
-// its own, and a key shows neither that version nor whether its proofs are zero-knowledge, so a definition names both.
+// The format of UltraHonk keys and proofs in bb 5, which are sequences of 32-byte words. The format has
+// changed with every major version of bb. A key doesn't record that version or whether its proofs are
+// zero-knowledge, so the definition has to specify both.
 
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { bn254 } from "../../curves/bn254.ts";
@@ -7,7 +8,7 @@ import { fieldToHex } from "../../field.ts";
 import { Malformed } from "../../malformed.ts";
 
 export const BB_FORMAT = "5";
-/** The releases that were tested together. package.json has the same. */
+/** The bb and Noir releases that we tested together. Keep them in sync with package.json. */
 export const BB_VERSION = "5.0.0";
 export const NOIR_VERSION = "1.0.0-beta.26";
 export const VERSIONS = `Troika supports only the format of bb ${BB_FORMAT} (bb ${BB_VERSION} with Noir ${NOIR_VERSION}), and not bb 6 with Noir 1.0, bb 3, bb 4 or 5.0.0-rc. Install the supported versions with \`noirup -v ${NOIR_VERSION}\` and \`bbup -v ${BB_VERSION}\`, or register an external circuit whose check runs bb verify (docs/noir.md)`;
@@ -17,11 +18,14 @@ export const WORD_BYTES = 32;
 interface Flavour {
   readonly hash: "keccak" | "poseidon2";
   readonly zero_knowledge: boolean;
-  /** Proofs for recursion are padded, so that one circuit can verify those of any other. */
+  /**
+   * Returns a proof's length in words. Recursive proofs are padded to a fixed length, so that one circuit can
+   * verify proofs from any other.
+   */
   proofWords(log_size: number): number;
 }
 
-/** The formats, by the values of bb's `--verifier_target`. */
+/** The proof formats, keyed by the value of bb's `--verifier_target` flag. */
 export const TARGETS = {
   evm: { hash: "keccak", zero_knowledge: true, proofWords: (log_size) => 82 + 12 * log_size },
   "evm-no-zk": { hash: "keccak", zero_knowledge: false, proofWords: (log_size) => 67 + 11 * log_size },
@@ -31,16 +35,25 @@ export const TARGETS = {
 export type Target = keyof typeof TARGETS;
 export const TARGET_NAMES = Object.keys(TARGETS) as [Target, ...Target[]];
 
-/** A key begins with three numbers: the logarithm of the rows, the count of public inputs, and the row of the first. */
+/**
+ * A key starts with three words: log2 of the row count, the number of public inputs, and the row of the first
+ * public input.
+ */
 const HEAD_WORDS = 3;
 const KEY_POINTS = 28;
 /** The CRS of the Ignition ceremony has fewer than 2^27 points. */
 const LOG_SIZE_MAX = 26n;
-/** The row of the first public input. Keys of bb 3 and bb 4 have 1 in this place. */
+/** The row of the first public input. In keys from bb 3 and bb 4, it is 1. */
 export const RESERVED_ROWS = 5;
-/** bb adds the coordinates of two points to the program's public inputs, and hands them over as part of the proof. */
+/**
+ * bb appends two points to the program's public inputs, and delivers them inside the proof. They take this
+ * many words.
+ */
 const PAIRING_WORDS = 8n;
-/** With Poseidon2, a coordinate is two elements of the scalar field, of which the first has the low bits. */
+/**
+ * With Poseidon2, each coordinate is split across two scalar field elements. The first holds this many low
+ * bits.
+ */
 const LOW_BITS = 136n;
 
 export const WORDS = /^0x(?:[0-9a-fA-F]{64})+$/;
@@ -56,13 +69,19 @@ export function wordsIn(bytes: Uint8Array): Uint8Array[] {
   );
 }
 
-/** The logarithm of the circuit's rows. It is 0 for a key that `checkKey` refuses because of that number. */
+/**
+ * Reads log2 of the circuit's row count from a key. Returns 0 if it is out of range, in which case `checkKey`
+ * rejects the key.
+ */
 export function logSizeOf(key: string): number {
   const word = BigInt(key.slice(0, 2 + 2 * WORD_BYTES));
   return word > LOG_SIZE_MAX ? 0 : Number(word);
 }
 
-/** @throws {Malformed} */
+/**
+ * Checks that a key is well formed and matches the target and the number of public inputs. Throws `Malformed`
+ * otherwise.
+ */
 export function checkKey(key: string, target: Target, public_words: number): void {
   const words = numbersIn(bytesOf(key));
   const limbs = TARGETS[target].hash === "keccak" ? 1 : 2;
@@ -89,7 +108,10 @@ export function checkKey(key: string, target: Target, public_words: number): voi
   }
 }
 
-/** What `bb verify` reads of a proved task, by the names that bb gives these files. A retired circuit has no key. */
+/**
+ * Returns the files that `bb verify` needs for a proved task, keyed by bb's file names. `vk` is omitted for a
+ * retired circuit, which no longer has a key.
+ */
 export function bbFiles(
   task: { readonly proof?: unknown; readonly public_inputs?: readonly unknown[] | undefined },
   key: unknown,

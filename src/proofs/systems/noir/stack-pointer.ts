@@ -1,5 +1,6 @@
-// An instance of bb's WebAssembly has all its state in its memory, except for one global: the pointer of the stack. The build adds
-// an export for it, so that the driver can reset an instance. It changes no code. The format is that of WebAssembly 2.0, chapter 5.
+// Patches bb's WebAssembly module at build time to export its stack pointer. That global is the only state
+// outside the module's memory, and bb-wasm.ts needs it to reset an instance. No code is changed. See chapter
+// 5 of the WebAssembly 2.0 spec for the binary format.
 
 import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 
@@ -16,7 +17,10 @@ function leb128(number: number): number[] {
   return number < 128 ? [number] : [128 + (number % 128), ...leb128(Math.floor(number / 128))];
 }
 
-/** Throws if the module has other state than expected, because a reset would then be incomplete. */
+/**
+ * Adds the export. Throws unless the stack pointer is the only mutable global, because a reset would
+ * otherwise be incomplete.
+ */
 export function withStackPointer(module: Uint8Array): Uint8Array {
   let at = PREAMBLE_BYTES;
   function next(): number {

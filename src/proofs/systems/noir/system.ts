@@ -1,5 +1,6 @@
-// Programs of Noir, proved with UltraHonk on BN254 by Aztec's bb. The setup is the public Ignition ceremony, so a circuit has no
-// setup of its own. The ABI gives the statement, and bb's own WebAssembly verifies.
+// The proof system for Noir programs, which Aztec's bb proves with UltraHonk on BN254. All circuits share the
+// public Ignition ceremony, so there is no per-circuit setup. We derive the statement from the ABI, and
+// verify proofs with bb's own WebAssembly build.
 
 import * as z from "zod";
 import { byteCount } from "../../byte-count.ts";
@@ -36,7 +37,10 @@ const OFF =
   'this router has no verifier for Noir: add the line `import "troika/worker/noir";` to src/worker.ts ' +
   '(in a clone, `import "./noir.ts";`) and deploy again';
 
-/** Lists of circuits have no keys, so what pools and pages need of key and ABI is stored beside them. */
+/**
+ * A field that we derive from the key or ABI for pools and the dashboard. It is stored separately, because
+ * circuit listings omit keys.
+ */
 const derived = z.unknown().optional().describe("Derived by Troika. Any value that you send is ignored.");
 
 const definition = z
@@ -118,7 +122,8 @@ export const noir: ProofSystem<typeof definition> = {
   verifier: (given) =>
     function* (statement, { proof: submitted, public_inputs = [] }) {
       const count = signalCount(given);
-      // The route that verifies without a task takes the statement from its caller.
+      // Check the statement's length too, because the route that verifies a proof without a task takes it
+      // from the caller.
       if (statement.public_inputs.length !== count)
         throw new Malformed(`the public inputs must be a list of length ${count}`);
       const error = signalDifference(given.signals, statement.public_inputs, public_inputs);

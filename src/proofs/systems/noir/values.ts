@@ -1,5 +1,6 @@
-// Reads values as Noir reads them from Prover.toml or JSON, into the words that the circuit sees. Errors name the place of a value
-// and never show it. Like Noir, the reader ignores fields that the type does not have.
+// Converts input values to the words that the circuit sees, following Noir's rules for Prover.toml and JSON.
+// Like Noir, we ignore fields that aren't in the type. Errors include a value's path, but never the value
+// itself.
 
 import { utf8ToBytes } from "@noble/hashes/utils.js";
 import { byteCount } from "../../byte-count.ts";
@@ -9,7 +10,7 @@ import { type Abi, type AbiType, RETURN, wordCount } from "./abi.ts";
 
 /** Noir allows `_` after the first digit, and a minus only for signed integers. */
 const NUMBER = /^(?:(-)|\+(?!0x))?(?:(0x)([0-9a-fA-F][0-9a-fA-F_]*)|([0-9][0-9_]*))$/;
-/** More digits are out of every range, and would take long to convert. */
+/** Longer numbers are out of range for every type, and would be slow to convert. */
 const DIGITS_MAX = 80;
 
 const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
@@ -38,7 +39,7 @@ function scalar(type: AbiType, value: unknown, place: string): bigint {
   }
   const quotes = "Pass values of 2^53 or more as strings";
   if (type.kind !== "integer") {
-    // Noir counts a negative number without quotes down from the field's order.
+    // Noir interprets an unquoted negative number modulo the field order.
     if (number !== undefined && number < FIELD_ORDER) return number < 0n ? FIELD_ORDER + number : number;
     throw new InvalidField(place, `must be a Field: a non-negative integer below the field order. ${quotes}`);
   }
@@ -49,7 +50,7 @@ function scalar(type: AbiType, value: unknown, place: string): bigint {
   throw new InvalidField(place, `must be ${range}${type.width > 53 ? `. ${quotes}` : ""}`);
 }
 
-/** Walks a value in the order of its words. `absent` gives the words of a part that is null or left out. */
+/** Yields a value's words in order. `absent` supplies the words for any part that is null or missing. */
 function* wordsOf<Gap>(
   type: AbiType,
   value: unknown,
@@ -95,7 +96,7 @@ function* wordsOf<Gap>(
   }
 }
 
-/** The words of one value, all of whose parts must be there. @throws {InvalidField} */
+/** Encodes a value as words. Throws `InvalidField` if any part is missing or invalid. */
 export function valueWords(type: AbiType, value: unknown, place: string): bigint[] {
   return [
     ...wordsOf<never>(type, value, place, (_, part) => {
@@ -122,13 +123,16 @@ function refuseUnknownFields(type: AbiType, value: unknown, place: string, detai
 const returnField = ({ return_type }: Abi) =>
   return_type === null ? [] : [{ name: RETURN, type: return_type.abi_type }];
 
-/** @throws {InvalidField} for a part of the input that is in no public parameter and not in the return value */
+/** Throws `InvalidField` if the input contains anything other than public parameters and the return value. */
 export function refuseSecretFields(abi: Abi, input: unknown, detail: string): void {
   const fields = [...abi.parameters.filter(({ visibility }) => visibility === "public"), ...returnField(abi)];
   refuseUnknownFields({ kind: "struct", fields }, input, "input", detail);
 }
 
-/** The words that `holder.return` pins, with null for each that it leaves to the prover. @throws {InvalidField} */
+/**
+ * Encodes `holder.return` as words, with null for each word that it leaves to the prover. Throws
+ * `InvalidField` if it is invalid.
+ */
 export function pinnedWords({ return_type }: Abi, holder: unknown, place: string): (bigint | null)[] {
   if (return_type === null) return [];
   const open = (type: AbiType): null[] => Array(wordCount(type)).fill(null);
@@ -136,8 +140,9 @@ export function pinnedWords({ return_type }: Abi, holder: unknown, place: string
 }
 
 /**
- * The public inputs of a task. Private parameters are left to the pool, because they may come in a file. The return value is
- * pinned by `expect.return`, and by a `return` in the input, which nargo checks in the same way.
+ * Computes a task's public inputs. Private parameters are left for the pool to validate, because they may
+ * arrive in a file. The return value can be pinned by `expect.return`, or by a `return` field in the input,
+ * which nargo also checks.
  * @throws {InvalidField}
  */
 export function publicInputs(abi: Abi, input: unknown, expect: unknown = {}): (string | null)[] {
@@ -145,7 +150,8 @@ export function publicInputs(abi: Abi, input: unknown, expect: unknown = {}): (s
     .filter(({ visibility }) => visibility === "public")
     .flatMap(({ name, type }) => valueWords(type, fieldOf(input, name), `input.${name}`));
   if (!isTable(expect)) throw new InvalidField("expect", `must be an object with the field ${RETURN}`);
-  // Noir would ignore a misspelt field, but here that would leave a value to the prover that the client meant to pin.
+  // Noir would ignore a misspelled field, but here that would let the prover choose a value that the client
+  // meant to pin.
   refuseUnknownFields(
     { kind: "struct", fields: returnField(abi) },
     expect,

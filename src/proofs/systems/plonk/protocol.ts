@@ -1,4 +1,5 @@
-// PLONK, by the verifier in section 8.3 of Gabizon, Williamson and Ciobotaru, https://eprint.iacr.org/2019/953.
+// Verifies PLONK proofs, following section 8.3 of Gabizon, Williamson and Ciobotaru,
+// https://eprint.iacr.org/2019/953.
 
 import type { Curve, G1 } from "../../curves/curve.ts";
 import { parseG1 } from "../../curves/points.ts";

@@ -1,4 +1,5 @@
-// What the keys of PLONK and FFLONK share: a domain of 2^power gates with two cosets, and the secret of the setup in G2.
+// The parts that PLONK and FFLONK keys share: a domain of 2^power gates, two cosets of it, and the setup's
+// secret in G2.
 
 import type { Curve, G1, G2, Term } from "../../curves/curve.ts";
 import { isSameOrNegated, parseElement, parseG1, parseG2 } from "../../curves/points.ts";
@@ -16,7 +17,10 @@ export interface Setup {
   readonly k1: bigint;
   readonly k2: bigint;
   readonly generator: G1;
-  /** Whether secret · opening = value, which ends the check of a KZG opening. Scalars may be any integers. */
+  /**
+   * Runs the final pairing check of a KZG opening, which tests that secret · opening = value. The scalars
+   * don't have to be reduced.
+   */
   opens(opening: readonly Term[], value: readonly Term[]): boolean;
 }
 
@@ -26,7 +30,7 @@ export function parseSetup(curve: Curve, key: Fields): Setup {
   if (typeof power !== "number" || !Number.isInteger(power) || power < 1 || power > POWER_MAX) {
     throw new Malformed(`power is not an integer from 1 to ${POWER_MAX}`);
   }
-  // Otherwise two signals share a gate, and only their sum is bound.
+  // With more signals than gates, two signals would share a gate and the proof would bind only their sum.
   if (Number(nPublic) > 2 ** power) throw new Malformed("nPublic is above 2^power, the number of gates");
   const n = 2n ** BigInt(power);
   const { w, k1, k2 } = parseScalars(curve, key, ["w", "k1", "k2"]);
@@ -57,13 +61,16 @@ export function parseSetup(curve: Curve, key: Fields): Setup {
 }
 
 interface Evaluations {
-  /** Z_H(xi) */
+  /** The vanishing polynomial, Z_H(xi). */
   readonly vanishing: bigint;
-  /** L_1(xi) */
+  /** The first Lagrange basis polynomial, L_1(xi). */
   readonly first: bigint;
-  /** PI(xi) = -sum s[i]·L_i(xi) */
+  /** The public input polynomial, PI(xi) = -sum s[i]·L_i(xi). */
   readonly inputs: bigint;
-  /** The product of the denominators of these L_i, at least of the first. */
+  /**
+   * The product of the denominators of the L_i in `inputs`. It includes that of L_1 even if there are no
+   * signals.
+   */
   readonly denominator: bigint;
 }
 

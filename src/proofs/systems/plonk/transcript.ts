@@ -4,7 +4,10 @@ import { keccak_256 } from "@noble/hashes/sha3.js";
 import type { Curve } from "../../curves/curve.ts";
 import { bytesToField } from "../../field.ts";
 
-/** Each part is a scalar, or the text of a point that has been parsed. Infinity counts as (0, 0). */
+/**
+ * Derives a challenge. Each part is a scalar, or an already validated point in snarkjs format. Infinity is
+ * hashed as (0, 0).
+ */
 export function challenge({ Fr, Fp }: Pick<Curve, "Fr" | "Fp">, parts: readonly unknown[]): bigint {
   const hash = keccak_256.create();
   for (const part of parts) {

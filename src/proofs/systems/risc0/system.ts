@@ -1,6 +1,9 @@
-// RISC Zero's Groth16 receipts, as contracts take them: selector ‖ eight words of the proof. One verifying key, made in
-// a ceremony, serves all programs of a version; the public signals name the recursion programs (control root and id) and
-// the claim: this image ran to its end with exit code 0 and wrote this journal.
+// Verifies RISC Zero's Groth16 receipts in their on-chain format: a selector followed by the proof's eight
+// words.
+//
+// All programs for a given version share one verifying key, which comes from a ceremony. The public signals
+// identify the recursion programs (control root and control ID) and the claim, which states that the image
+// halted with exit code 0 and wrote the given journal.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
@@ -39,7 +42,10 @@ const BEFORE_3_1 = {
     'This circuit accepts proofs from RISC Zero 2.2 and 3.0, which have reported soundness defects that 3.1 fixes. To exclude them, register a new name with `"versions":["3.1"]`.',
 };
 
-/** Keys and constants are those of risc0/risc0-ethereum (Apache-2.0), `contracts/src/groth16`. A selector is a hash of the rest. */
+/**
+ * The keys and constants come from `contracts/src/groth16` in risc0/risc0-ethereum (Apache-2.0). Each
+ * selector is a hash of its version's key and constants.
+ */
 export const risc0Versions: readonly Risc0Version[] = [
   {
     version: "2.2",
@@ -69,7 +75,7 @@ export const risc0Versions: readonly Risc0Version[] = [
   },
 ];
 
-/** The selector of the receipts that RISC0_DEV_MODE makes. */
+/** The selector of the fake receipts that RISC0_DEV_MODE produces. */
 const FAKE_SELECTOR = "0xffffffff";
 /** Digest of the state of a program that halted. */
 const HALTED = hexToBytes("a3acc27117418996340b84e5a90f3ef4c49d22c79e44aad822ec9c313e1eb8e2");
@@ -117,7 +123,10 @@ function* verifyRisc0(
   };
 }
 
-/** The last eight bytes are the exit code, 0 for halted and 0 for the program's own. */
+/**
+ * Computes the digest of a receipt claim. The eight zero bytes are its exit code: 0 for "halted", and 0 for
+ * the program's own code.
+ */
 function claimDigest(imageId: Uint8Array, journalDigest: Uint8Array): Uint8Array {
   const output = structDigest("risc0.Output", [journalDigest, ZERO]);
   return structDigest("risc0.ReceiptClaim", [ZERO, imageId, HALTED, output], new Uint8Array(8));
@@ -128,7 +137,7 @@ export function structDigest(tag: string, parts: readonly Uint8Array[], data = n
   return sha256(concatBytes(sha256(utf8ToBytes(tag)), ...parts, data, new Uint8Array([parts.length, 0])));
 }
 
-/** A signal holds less than 256 bits, so a digest takes two, each little-endian. */
+/** Splits a digest into two little-endian signals, because a single signal can't hold 256 bits. */
 function halves(digest: Uint8Array): readonly bigint[] {
   return [digest.slice(0, 16), digest.slice(16)].map((half) => bytesToField(half.reverse()));
 }

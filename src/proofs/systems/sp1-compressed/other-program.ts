@@ -1,4 +1,5 @@
-// The reason for refusing a proof of another program. The router and the pool both recognise it, because the task is not at fault.
+// The rejection message for a proof that was generated for a different program. The router and the pool both
+// match on it, because this error isn't the task's fault.
 
 const REASON = "the proof is of another program than program_vkey";
 
@@ -6,7 +7,7 @@ export function otherProgram(found: string, program_vkey: string): string {
   return `${REASON}: its key is ${found}, but program_vkey is ${program_vkey}`;
 }
 
-/** Returns this reason if the text has it. Routers before 0.6.0 give it without the keys. */
+/** Extracts this message from `text`, if it is there. Routers before 0.6.0 sent it without the two keys. */
 export function otherProgramIn(text: string): string | undefined {
   return text.includes(REASON) ? text.slice(text.indexOf(REASON)) : undefined;
 }

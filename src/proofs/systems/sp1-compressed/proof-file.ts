@@ -1,9 +1,10 @@
-// The file that SP1's SDK saves for a compressed proof: an `SP1ProofWithPublicValues` of circuit 6.1 in bincode. Integers are
-// little-endian, and a list begins with its length in 64 bits. The readers below have the names and the order of SP1's types.
+// Parses the file that the SP1 SDK saves for a compressed proof: a bincode-encoded `SP1ProofWithPublicValues`
+// for circuit version 6.1. Integers are little-endian, and lists have a 64-bit length prefix. The readers
+// below mirror the names and field order of SP1's types.
 //
-// SP1's verifier parses the proof a second time. This parser accepts only one encoding of each value, so both read the same:
-// no field element that needs reducing, no key of a map twice, no bytes left over. It also makes the checks of shapes that
-// SP1 added after 6.3.1, the version of that verifier.
+// SP1's verifier parses the proof again, and both parsers must see the same values. We therefore accept only
+// canonical encodings: no unreduced field elements, duplicate map keys or trailing bytes. We also run the
+// shape checks that SP1 added after 6.3.1, the version of the verifier that we use.
 
 import { Malformed } from "../../malformed.ts";
 import { PUBLIC_VALUES_BYTES_MAX } from "../zkvm/public-values.ts";
@@ -15,11 +16,14 @@ export const KOALA_BEAR = 2 ** 31 - 2 ** 24 + 1;
 const VERSION = "v6.1.0";
 /** The variants of `SP1Proof`. */
 const KINDS = ["core", "compressed", "PLONK", "Groth16"];
-/** SP1's recursion programs are the leaves of a tree. The verifier ignores the bits of an index above its height. */
+/**
+ * The size of the Merkle tree of SP1's recursion programs. We check the index ourselves, because the verifier
+ * ignores any bits above the tree's height.
+ */
 const RECURSION_KEYS = { count: 185_862, height: 18 };
-/** The tables of SP1's recursion have a few hundred columns together. */
+/** A generous limit: SP1's recursion tables have only a few hundred columns in total. */
 const COLUMNS_MAX = 10_000;
-/** Where the fields of `RecursionPublicValues` begin. */
+/** The offsets of fields within `RecursionPublicValues`. */
 const STATED = { values_digest: 32, program: 136, is_complete: 168, exit_code: 170, end: 187 };
 
 const malformed = (detail: string): Malformed =>
@@ -39,7 +43,7 @@ class Reader {
     if (!holds) throw malformed(`${what}, before byte ${this.at}`);
   }
 
-  /** Returns the position of the bytes that it has passed. */
+  /** Advances by `length` bytes, and returns the offset at which they start. */
   #pass(length: number): number {
     if (length > this.#bytes.length - this.at) throw malformed("it is truncated");
     this.at += length;
@@ -50,7 +54,7 @@ class Reader {
     return this.#view.getUint32(this.#pass(4), true);
   }
 
-  /** The verifier is a 32-bit program. */
+  /** Reads a 64-bit size. It must fit in 32 bits, because the verifier is a 32-bit program. */
   usize(): number {
     const low = this.u32();
     this.require(this.u32() === 0, "a size is too large");
@@ -83,7 +87,7 @@ class Reader {
   }
 }
 
-/** Passes one value. Each takes at least one byte, so the file's size bounds every loop. */
+/** Consumes one value. Every value takes at least one byte, so the file size bounds every loop. */
 type Type = (reader: Reader) => unknown;
 
 const struct =
@@ -98,7 +102,7 @@ const array =
     for (let i = 0; i < length; i++) item(reader);
   };
 
-/** Returns its length. */
+/** Consumes a length-prefixed list, and returns its length. */
 const list = (item: Type) => (reader: Reader) => {
   const length = reader.usize();
   array(item, length)(reader);
@@ -117,7 +121,10 @@ const map =
     })(reader);
   };
 
-/** The verifier trusts the dimensions, and would read beyond a tensor that has fewer items. */
+/**
+ * Consumes a tensor and checks its dimensions. The verifier trusts them, and would read out of bounds if
+ * there were too few items.
+ */
 const tensor =
   (item: Type, rank: number): Type =>
   (reader) => {
@@ -171,7 +178,10 @@ const basefoldProof = struct({
   batch_grinding_witness: element,
 });
 
-/** The verifier allocates for each column before it checks their number, and a trap leaves that memory to the garbage collector. */
+/**
+ * Limits the total number of columns. The verifier allocates memory for each column before checking the
+ * count, and if it traps, that memory lingers until it is garbage collected.
+ */
 const tableSizes: Type = (reader) => {
   let columns = 0;
   list(list(struct({ rows: usize, columns: () => (columns += reader.usize()) })))(reader);
@@ -197,7 +207,7 @@ const machineVerifyingKey = struct({
   enable_untrusted_programs: element,
 });
 
-/** A `ShardProof` after its public values. */
+/** The fields of a `ShardProof` that follow its public values. */
 const restOfShardProof = struct({
   main_commitment: digest,
   logup_gkr_proof: logupGkrProof,
@@ -206,7 +216,7 @@ const restOfShardProof = struct({
   evaluation_proof: jaggedPcsProof,
 });
 
-/** What a file claims. None of it counts until the verifier has accepted `proof`. */
+/** The claims in a proof file. None of them can be trusted until the verifier has accepted `proof`. */
 export interface ProofFile {
   /** The `SP1Proof`, from which all fields but `public_values` were read. */
   readonly proof: Uint8Array;
@@ -220,7 +230,7 @@ export interface ProofFile {
   readonly public_values: Uint8Array;
 }
 
-/** Throws `Malformed`. */
+/** Parses a proof file without verifying it. Throws `Malformed` if the format is invalid. */
 export function readProofFile(file: Uint8Array): ProofFile {
   const reader = new Reader(file);
   const kind = KINDS[reader.u32()];

@@ -1,5 +1,6 @@
-// SP1's compressed proofs: one STARK over KoalaBear for a whole execution, which other SP1 programs can verify. It needs no setup,
-// and is not zero-knowledge. At 1.3 MB it is a file, and the router hands its bytes to the verifier as the proof.
+// The proof system for SP1's compressed proofs. Each is a single STARK over KoalaBear that covers an entire
+// execution, and that other SP1 programs can verify. They need no trusted setup, and aren't zero-knowledge. A
+// proof is 1.3 MB, so it is uploaded as a file, and the router passes its bytes to the verifier.
 
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -22,7 +23,10 @@ const OFF =
 
 const definition = z.strictObject({ system: z.literal(NAME), program_vkey: programId, ...commonFields });
 
-/** `program_vkey` has the eight field elements of the key's digest in 31 bits each, the first one highest. */
+/**
+ * Unpacks `program_vkey` into the eight field elements of the key's digest. Each takes 31 bits, most
+ * significant first.
+ */
 function digestOf(program_vkey: string): readonly number[] {
   const key = BigInt(program_vkey);
   const elements = Array.from({ length: 8 }, (_, i) => Number((key >> BigInt(31 * (7 - i))) % 2n ** 31n));
@@ -47,7 +51,8 @@ function verifyFile(
   if (!is_complete) throw new Malformed("the proof is incomplete: it covers only a part of the execution");
   if (exit_code !== 0) throw new Malformed(`the program failed with exit code ${exit_code}`);
   const digest = sha256(public_values);
-  // A program that is built with SP1's feature `blake3` hashes its values so, and its proof does not say it.
+  // Programs built with SP1's `blake3` feature use BLAKE3 instead of SHA-256. The proof doesn't say which, so
+  // accept either.
   if (values_digest.join() !== digest.join() && values_digest.join() !== blake3(public_values).join())
     throw new Malformed("the public values in the file differ from those that the program committed");
   requireCondition(condition, public_values, digest, "public_values");

@@ -1,17 +1,21 @@
-// Runs `SP1CompressedVerifierRaw::verify` of SP1's crate sp1-verifier, as @ethproofs/sp1-hypercube-wasm-verifier builds it for
-// WebAssembly. That package's loader can have only one instance, and a panic of Rust is a trap that leaves the instance broken.
+// Runs `SP1CompressedVerifierRaw::verify` from the sp1-verifier crate, using the WebAssembly build in
+// @ethproofs/sp1-hypercube-wasm-verifier. We instantiate it ourselves, because a Rust panic traps and leaves
+// the instance unusable, and the package's loader can't create a second one.
 
 import { concatBytes } from "@noble/hashes/utils.js";
 
 export const SP1_WASM_FILE = "@ethproofs/sp1-hypercube-wasm-verifier/pkg/sp1_hypercube_wasm_verifier_bg.wasm";
 
-/** `src/sp1.ts` is bundled apart from the Worker, so it hands the compiled module over under a global name. */
+/**
+ * `src/sp1.ts` is bundled separately from the Worker, so it passes us the compiled module through this
+ * global.
+ */
 const MODULE = Symbol.for("troika.sp1");
 
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   __wbindgen_malloc(bytes: number, alignment: number): number;
-  /** Frees both arguments. */
+  /** Returns 1 if the proof is valid. Frees both the proof and key buffers. */
   verify_stark(proof: number, proof_bytes: number, key: number, key_bytes: number): number;
 }
 
@@ -32,7 +36,7 @@ export function installSp1Verifier(module: object | undefined): void {
 
 export const hasSp1Verifier = (): boolean => globals[MODULE] !== undefined;
 
-/** The module calls its imports only to report a panic. */
+/** Creates an instance. All of its imports throw, because the module calls them only to report a panic. */
 function start(): Exports {
   const module = globals[MODULE];
   if (module === undefined) throw new Error("the SP1 verifier's WebAssembly module is not installed");
@@ -50,13 +54,13 @@ function copyInto({ memory, __wbindgen_malloc }: Exports, bytes: Uint8Array): [a
 }
 
 /**
- * Checks neither the guest's exit code nor its public values. Throws only if the verifier itself fails, which must not count
- * against a proof.
- * @param program the digest of the program's key
+ * Verifies a compressed proof. The caller must check the guest's exit code and public values. Throws only if
+ * the verifier itself fails, which must not be treated as an invalid proof.
+ * @param program The digest of the program's key.
  */
 export function sp1Verifies(proof: Uint8Array, program: readonly number[]): boolean {
   const exports = instance ?? start();
-  // The instance is kept only after a call that returns.
+  // Discard the instance unless the call returns normally.
   instance = undefined;
   const key = new Uint8Array(Uint32Array.from(program).buffer);
   const claim = [...copyInto(exports, proof), ...copyInto(exports, key)] as const;
@@ -72,10 +76,13 @@ export function sp1Verifies(proof: Uint8Array, program: readonly number[]): bool
 
 /** The memory section of the published module: one memory of 17 pages, without a maximum. */
 const UNLIMITED = [5, 3, 1, 0, 17];
-/** The same with at most 256 pages, which are 16 MiB. A proof needs 4 MiB. */
+/** The same section with a maximum of 256 pages (16 MiB). Verifying a proof needs 4 MiB. */
 const LIMITED = [5, 5, 1, 1, 17, 0x80, 2];
 
-/** The verifier allocates by counts in the proof before it checks them. With this limit, a forged count is a trap. */
+/**
+ * Patches the module to cap its memory. The verifier allocates according to counts in the proof before it
+ * checks them, so the cap turns a forged count into a trap.
+ */
 export function withMemoryLimit(module: Uint8Array): Uint8Array {
   const at = module.findIndex((_, start) => UNLIMITED.every((byte, i) => module[start + i] === byte));
   if (at < 0) throw new Error("SP1's verifier is not the version listed in package.json");

@@ -1,8 +1,8 @@
-// SP1's wrapped proofs, as `proof.bytes()` gives them and contracts take them:
+// Verifies SP1's wrapped proofs in their on-chain format, which is what `proof.bytes()` returns:
 //
-//   selector ‖ from version 6: exit code, vk root, nonce ‖ the words of a Groth16 or PLONK proof
+// selector ‖ exit code, vk root, nonce (version 6 and later) ‖ the words of a Groth16 or PLONK proof
 //
-// One verifying key serves all programs: the program is the first public signal.
+// All programs share one verifying key. The first public signal identifies the program.
 
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -35,7 +35,7 @@ export const sp1 = programSystem({
     ...commonFields,
   }),
   versions: sp1Versions,
-  // `publicValues` is how the project template of SP1 writes it.
+  // SP1's project template calls this field `publicValues`.
   output: z
     .object({ proof: z.string(), public_values: z.string().optional(), publicValues: z.string().optional() })
     .transform(({ proof, public_values, publicValues }) => ({
@@ -43,7 +43,7 @@ export const sp1 = programSystem({
       public_values: public_values ?? publicValues,
     }))
     .refine(({ public_values }) => public_values !== undefined, { error: "has no public_values" }),
-  // Groth16 is not named, so that the hashes of older definitions stay.
+  // Omit `wrap` for Groth16, so that the hashes of older definitions don't change.
   program: ({ program_vkey, wrap }) => ({ program_vkey, ...(wrap === "plonk" && { wrap }) }),
   check({ program_vkey }) {
     if (BigInt(program_vkey) < FIELD_ORDER) return;
@@ -57,7 +57,7 @@ export const sp1 = programSystem({
       : verifySp1(groth16Wrap, program, condition, proof),
 });
 
-/** A public signal holds 253 bits of the hash. */
+/** Truncates the hash of the public values to 253 bits, so that it fits in a public signal. */
 const DIGEST_MASK = 2n ** 253n - 1n;
 
 export function* verifySp1<Key>(
@@ -93,7 +93,8 @@ export function* verifySp1<Key>(
     public_inputs = yield* wrap.require(version, body.subarray(head), signals);
   } catch (error) {
     if (!(error instanceof Malformed)) throw error;
-    // A program that is built with SP1's feature `blake3` hashes its values so, and its proof does not say it.
+    // Programs built with SP1's `blake3` feature use BLAKE3 instead of SHA-256. The proof doesn't say which,
+    // so retry with BLAKE3.
     yield;
     public_inputs = yield* wrap.require(
       version,
@@ -108,7 +109,10 @@ export function* verifySp1<Key>(
   };
 }
 
-/** A contract verifies one of the two, so a proof of the other would be of no use to the task's owner. */
+/**
+ * Rejects a PLONK wrap for a Groth16 circuit, and vice versa. A contract verifies only one kind, so the other
+ * would be useless to the task's owner.
+ */
 function refuseOtherWrap(accepted: string, selector: string): void {
   const { title = accepted } =
     [groth16Wrap, plonkWrap].find(({ versions }) => versions.some((entry) => entry.selector === selector)) ??

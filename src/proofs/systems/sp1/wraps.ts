@@ -23,11 +23,16 @@ import key61 from "./keys/6.1.json" with { type: "json" };
 import plonk61 from "./keys/6.1-plonk.json" with { type: "json" };
 
 interface Sp1Version<Key> extends WrapVersion<Key> {
-  /** Names the recursion programs that SP1 itself uses. Without this check, those of a forger would count. */
+  /**
+   * Identifies SP1's genuine recursion programs. If we didn't check it, a forger could substitute their own.
+   */
   readonly vk_root?: string;
 }
 
-/** Keys and constants are those of succinctlabs/sp1-contracts (MIT), `contracts/src`, one folder for each entry. */
+/**
+ * The keys and constants come from `contracts/src` in succinctlabs/sp1-contracts (MIT), which has one
+ * directory per version.
+ */
 export const sp1Versions: readonly (Sp1Version<VerifyingKey> & {
   readonly plonk: { readonly selector: string; readonly key: Fields };
 })[] = [
@@ -87,7 +92,7 @@ export const plonkWrap: Wrap<Fields> = {
     const { curve } = prepared;
     const words = Array.from({ length: PLONK_WORDS }, (_, i) => String(bytesToField(wordAt(bytes, i))));
     const proof = parseContractWords(curve, words, COMMITMENTS);
-    // The nonce is the prover's, and may be above the field's order.
+    // Range-check the signals, because the prover chooses the nonce and it could exceed the field order.
     const inputs = signals.map((signal, i) => parseElement(curve.Fr, String(signal), `public signal ${i}`));
     if (yield* equationHolds(curve, prepared.key, proof, inputs)) return signals.map(String);
     throw new Malformed("the pairing equation does not hold");

@@ -8,7 +8,10 @@ import { readBytes } from "../../bytes.ts";
 import { StatementMismatch } from "../../malformed.ts";
 
 export const PUBLIC_VALUES_BYTES_MAX = 256_000;
-/** A longer beginning is stored with each task; a hash of everything costs 32 bytes. */
+/**
+ * Prefixes are limited because each task stores its own. To pin more, use a hash of the entire output, which
+ * takes only 32 bytes.
+ */
 const PREFIX_BYTES_MAX = 4_096;
 
 /** A condition as a task stores it. */
@@ -22,7 +25,7 @@ const hexadecimal = (max: number) =>
     .refine((text) => text.length % 2 === 0, { error: "must have an even number of digits" })
     .toLowerCase();
 
-/** `expect` of a task for a zkVM program. */
+/** The schema for a zkVM task's `expect` field. */
 export const expectedPublicValues = z.union(
   [
     z.strictObject({
@@ -41,14 +44,17 @@ export const expectedPublicValues = z.union(
   },
 );
 
-/** `equals` becomes the hash, so that a task does not store the values before there is a proof. */
+/**
+ * Converts `expect` to its stored form. `equals` is replaced by its hash, so a pending task doesn't have to
+ * store the full values.
+ */
 export function conditionOf(expected: z.output<typeof expectedPublicValues>): PublicValuesCondition {
   if ("prefix" in expected) return expected;
   if ("sha256" in expected) return { sha256: expected.sha256.replace(/^0x/, "") };
   return { sha256: bytesToHex(sha256(readBytes(expected.equals, "equals", PUBLIC_VALUES_BYTES_MAX))) };
 }
 
-/** Throws `StatementMismatch` where the condition is not met. `digest` is SHA-256 of the values. */
+/** Throws `StatementMismatch` if the values don't meet the condition. `digest` must be their SHA-256. */
 export function requireCondition(
   condition: PublicValuesCondition | undefined,
   values: Uint8Array,

@@ -1,4 +1,5 @@
-// What the proof systems of zkVMs share. Their verifying keys are constants of this build, and a definition names a program.
+// Code shared by the zkVM proof systems. Their verifying keys are built in, so a definition only has to
+// identify a program.
 
 import * as z from "zod";
 import type { CanonicalInput } from "../../circuit.ts";
@@ -17,7 +18,7 @@ import {
 import { conditionOf, expectedPublicValues, type PublicValuesCondition } from "./public-values.ts";
 import { defaultVersions, type WrapVersion } from "./wrap.ts";
 
-/** 32 bytes as "0x" and 64 digits, as programs and images are named. */
+/** A 32-byte program or image ID, written as "0x" followed by 64 hex digits. */
 export const programId = z
   .string()
   .regex(/^0x[0-9a-fA-F]{64}$/, { error: 'must be "0x" followed by 64 hexadecimal digits' })
@@ -41,13 +42,13 @@ interface Zkvm<Schema extends z.ZodType<Program>> {
   readonly title: string;
   readonly definition: Schema;
   readonly versions: readonly WrapVersion[];
-  /** Reads the proof from the object that a command hands over. */
+  /** Extracts the proof from a prover command's output. */
   readonly output: z.ZodType<Record<string, unknown>>;
-  /** The fields that name the program, and the form of its proofs. */
+  /** Returns the fields that identify the program and its proof format. */
   program(definition: z.output<Schema>): Readonly<Record<string, string>>;
-  /** Throws `Malformed` if the definition's fields cannot name a program. */
+  /** Throws `Malformed` if the definition's program ID is invalid. */
   check?(definition: z.output<Schema>): void;
-  /** Throws `Malformed` for what is not a valid proof of the program and the condition. */
+  /** Throws `Malformed` unless the proof is valid for the program and meets the condition. */
   verify(
     definition: z.output<Schema>,
     condition: PublicValuesCondition | undefined,
@@ -83,7 +84,8 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
     }),
     signalCount: () => 0,
     capability: () => undefined,
-    // URLs move and expire. The hash of a file says what the input is.
+    // Ignore the URL when detecting duplicates. URLs change and expire, and the hash already identifies the
+    // file.
     content: (input) => (namesFile(input) ? { ...input, url: "" } : input),
     statement: (_, task) => programStatement(task),
     verifier: (definition) =>
@@ -97,7 +99,10 @@ export function programSystem<Schema extends z.ZodType<Program>>(zkvm: Zkvm<Sche
   };
 }
 
-/** A program takes any input. An object with these two fields stands for the file that it names. */
+/**
+ * Whether an input is a file reference. Programs accept any input, but an object with `url` and `sha256` is
+ * treated as a reference.
+ */
 function namesFile(input: unknown): input is CanonicalInput {
   return typeof input === "object" && input !== null && "url" in input && "sha256" in input;
 }

@@ -1,5 +1,5 @@
-// What the proofs of SP1 and RISC Zero have in common: a selector of four bytes that names the version, and a proof
-// in words of 32 bytes, as contracts take it. One of Groth16 has eight.
+// The on-chain proof format that SP1 and RISC Zero share: a four-byte selector that identifies the version,
+// followed by 32-byte words. A Groth16 proof has eight words.
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { readBytes } from "../../bytes.ts";
@@ -10,30 +10,35 @@ import { type KeyVerifier, keyVerifier } from "../circom/protocol.ts";
 import type { VerifyingKey } from "../groth16/key.ts";
 import { groth16 } from "../groth16/protocol.ts";
 
-/** A version of a zkVM whose proofs have a format or a key of their own. */
+/** A zkVM version that has its own proof format or key. */
 export interface WrapVersion<Key = VerifyingKey> {
-  /** The first release that made such proofs. */
+  /** The first release that produced these proofs. */
   readonly version: string;
-  /** Eight hexadecimal digits. */
+  /** The proof's first four bytes, in hex. */
   readonly selector: string;
-  /** Why proofs of this version count only for circuits that list it. */
+  /**
+   * Why this version is disabled by default. If set, only circuits that list the version accept its proofs.
+   */
   readonly caution?: string;
-  /** Why users should leave a version that is still accepted by default. */
+  /** Why users should move off this version, even though it is still accepted by default. */
   readonly advisory?: string;
   readonly key: Key;
 }
 
-/** The limit leaves room for a PLONK wrap. */
+/** The size limit for a wrapped proof. It is large enough for PLONK. */
 const ANY_WRAP_BYTES_MAX = 1_024;
 const SELECTOR_BYTES = 4;
 export const WORD_BYTES = 32;
-/** A.x A.y B.x1 B.x0 B.y1 B.y0 C.x C.y */
+/** The size of a Groth16 proof, whose words are A.x, A.y, B.x1, B.x0, B.y1, B.y0, C.x and C.y. */
 export const PROOF_BYTES = 8 * WORD_BYTES;
 
 const verifiers = new Map<VerifyingKey, KeyVerifier>();
 let replacement: ((signals: number) => VerifyingKey) | undefined;
 
-/** Only the entry points of tests call this, to make proofs under throw-away keys. No setting and no request leads here. */
+/**
+ * Replaces the real verifying keys, so that tests can generate proofs with throwaway keys. Only test entry
+ * points call this, and no setting or request can reach it.
+ */
 export function unsafeReplaceWrapKeys(keyFor: (signals: number) => VerifyingKey): void {
   replacement = keyFor;
   verifiers.clear();
@@ -47,7 +52,10 @@ export function selectorOf(proof: Uint8Array): string {
   return bytesToHex(proof.subarray(0, SELECTOR_BYTES));
 }
 
-/** The entry of the table that a proof belongs to, and the bytes after the selector. */
+/**
+ * Looks up a proof's version by its selector, and returns it with the remaining bytes. Throws if the version
+ * is unknown or not accepted.
+ */
 export function selectVersion<Version extends WrapVersion<unknown>>(
   system: string,
   versions: readonly Version[],
@@ -85,7 +93,10 @@ export function wordAt(words: Uint8Array, index: number): Uint8Array {
   return words.subarray(index * WORD_BYTES, (index + 1) * WORD_BYTES);
 }
 
-/** Verifies the eight words, and returns the signals as decimals. */
+/**
+ * Verifies an eight-word Groth16 proof, and returns the signals as decimal strings. Throws `Malformed` if it
+ * is invalid.
+ */
 export function* requireProof(
   { key }: WrapVersion,
   words: Uint8Array,
@@ -109,7 +120,7 @@ export function* requireProof(
   return public_inputs;
 }
 
-/** Two fields of a proof, and no others, as bytes. */
+/** Decodes a proof object, which must have exactly the two given hex fields. */
 export function readProof(
   proof: unknown,
   [proofField, valuesField]: readonly [string, string],
