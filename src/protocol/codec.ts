@@ -1,6 +1,8 @@
 /**
- * Messages between replicas and rows of the log as JSON text. A command is encoded once: the log row and all messages that carry
- * the command share its text. Commands and entries are immutable, so the text is kept in the object itself.
+ * Encodes and decodes the JSON for log rows and for messages between replicas.
+ *
+ * Each command is serialized only once, and its log row and every message that carries it reuse that text.
+ * Commands and entries are immutable, so we cache the text on the object itself.
  */
 
 import { utf8Length } from "../proofs/utf8.ts";
@@ -19,11 +21,14 @@ export type PeerMessage = Message<Command>;
 
 interface Encoded {
   readonly text: string;
-  /** The length in UTF-8. */
+  /** The size of `text` in UTF-8 bytes. */
   readonly bytes: number;
 }
 
-/** A property that JSON and copies leave out. A WeakMap would cost more than encoding again. */
+/**
+ * The key of the cached encoding. JSON.stringify and object spread both skip this property. A WeakMap would
+ * be slower than encoding the value again.
+ */
 const TEXT = Symbol("text");
 
 interface Keeper {
@@ -43,7 +48,7 @@ function encodeCommand(command: Command & Keeper): Encoded {
   return command[TEXT] ?? keep(command, encoded(JSON.stringify(command)));
 }
 
-/** Bytes of a command's JSON text in UTF-8. Limits for commands are in this unit. */
+/** Returns the size of a command's JSON in UTF-8 bytes, which is what the command size limits measure. */
 export function bytesOf(command: Command): number {
   return encodeCommand(command).bytes;
 }
@@ -60,7 +65,7 @@ function encodedEntry(entry: LogEntry): Encoded {
   return { text: `${head}${text}}`, bytes: head.length + bytes + 1 };
 }
 
-/** Bytes that an entry takes in a log row or in a message. */
+/** Returns the encoded size of an entry in a log row or message. */
 export function entryBytes(entry: LogEntry): number {
   return encodeEntry(entry).bytes;
 }
@@ -69,7 +74,7 @@ function join(entries: readonly LogEntry[]): string {
   return entries.map((entry) => encodeEntry(entry).text).join(",");
 }
 
-/** The body of one log row: a batch of entries. */
+/** Encodes a batch of entries as the body of one log row. */
 export function encodeBatch(entries: readonly LogEntry[]): string {
   return `{"v":${VERSIONS.log.newest},"entries":[${join(entries)}]}`;
 }
@@ -86,31 +91,43 @@ function encodeMessage(message: PeerMessage): string {
   return `${JSON.stringify(rest).slice(0, -1)},"entries":[${join(entries)}]}`;
 }
 
-/** Every request to a peer begins with this. */
+/** The fields that every request to a peer includes. */
 export interface PeerHeader {
   readonly cluster_id: string;
   readonly founding_id: string;
-  /** Raft identities: `name.incarnation`. */
+  /** `from` and `to` are Raft IDs, of the form `name.incarnation`. */
   readonly from: string;
   readonly to: string;
-  /** Where the sender is reached, if that is recorded. The addressee may not have applied that entry yet. */
+  /**
+   * The sender's recorded address, if any. It is included because the receiver may not have applied the entry
+   * that records it yet.
+   */
   readonly address?: string;
-  /** Where the sender has found the addressee, if the log records another address. */
+  /** The address at which the sender reached the receiver, if it differs from the one in the log. */
   readonly found_at?: string;
-  /** The answers come in the response. Replicas of older releases need to be told so. */
+  /** Tells the receiver to return its Raft replies in the HTTP response. Only older releases need this. */
   readonly answer: "response";
-  /** A leader sends this to a replica whose state differs from the majority's. It is the digest that the replica should have. */
+  /**
+   * The digest that the receiver should have. The leader sets this if the receiver's state has diverged from
+   * the majority's.
+   */
   readonly differs?: OutcomePoint;
-  /** A leader sets this if the addressee lacks entries and has stored none for the detection period. */
+  /**
+   * Set by the leader if the receiver is behind and hasn't persisted any entries for a full failure detection
+   * period.
+   */
   readonly stalled?: true;
-  /** The adaptive election timeout. A leader whose writes or calls are slow says how long to wait for its next message. */
+  /**
+   * The adaptive election timeout. A leader with slow storage or a slow network uses it to tell followers how
+   * long to wait for its next message.
+   */
   readonly patience_ms?: number;
 }
 
 export interface PeerBody extends PeerHeader {
   readonly v: number;
   readonly messages: readonly PeerMessage[];
-  /** Only in `/peer/ephemeral`: events as JSON text. */
+  /** JSON-encoded events. Used only by `/peer/ephemeral`. */
   readonly events?: readonly string[];
   /** The owner of each event, or "". Absent if no event has an owner. */
   readonly owners?: readonly string[];
@@ -145,32 +162,35 @@ interface PeerMessages {
   readonly v: number;
   readonly type: "messages";
   readonly messages: readonly PeerMessage[];
-  /** Clients of this peer listen to Ephemeral events. */
+  /** Set if any of the peer's clients are subscribed to ephemeral events. */
   readonly listening?: true;
-  /** The peer hears its leader, but its own calls to the leader get no answer. */
+  /** Set if the peer receives the leader's messages, but its own calls to the leader fail. */
   readonly cannot_call?: true;
-  /** The peer lacks entries that it had confirmed. */
+  /** Set if the peer has lost entries that it previously acknowledged. */
   readonly lost_entries?: true;
-  /** The time on the peer's clock. It is absent in answers of older code. */
+  /** The peer's wall clock time. Older releases omit it. */
   readonly time?: number;
   /** How far the peer has applied the log, and a digest of the outcomes. */
   readonly outcomes?: OutcomePoint;
-  /** The newest rules of the state machine that the peer knows; absent before version 4 of them. */
+  /** The newest state machine version that the peer supports. Omitted by peers that predate version 4. */
   readonly rules?: number;
-  /** How often the peer expects a heartbeat; absent in answers of older code. */
+  /** How often the peer expects a heartbeat. Older releases omit it. */
   readonly heartbeat_ms?: number;
 }
 
-/** Why a peer took no message. */
+/** The reasons why a peer may reject a request without processing its messages. */
 export type PeerRefusal =
-  /** The peer has no configuration: it has not joined yet, or has lost it. */
+  /** The peer has no Raft configuration, because it hasn't joined yet or has lost its storage. */
   | { readonly v: number; readonly type: "blank"; readonly incarnation: string }
-  /** The sender was removed from the group, for good. */
+  /** The sender has been permanently removed from the cluster. */
   | { readonly v: number; readonly type: "removed" }
-  /** The message was for another replica, or for another group. With `alone`, the peer is a second cluster that a leader's call stops. */
+  /**
+   * The request was addressed to a different replica or cluster. `alone` means that the peer has bootstrapped
+   * a second, single-member cluster, which shuts down when a leader calls it.
+   */
   | { readonly v: number; readonly type: "mismatch"; readonly detail: string; readonly alone?: true };
 
-/** What a replica says of itself with each answer. */
+/** The status information that a replica attaches to every response. */
 export type AnswerNotes = Pick<PeerMessages, "time" | "outcomes" | "heartbeat_ms"> & {
   readonly listening: boolean;
   readonly cannot_call?: boolean;

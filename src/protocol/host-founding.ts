@@ -1,12 +1,16 @@
 /**
- * On a host, the router and the replica share an isolate. The router sends its replica's founding with each call to another host, so
- * that a second cluster at a member's address cannot accept the first one's requests.
+ * Shares the cluster's identity (its "founding") between a host's replica and router, which run in the same
+ * isolate. The router sends it with every call to another host, so that a different cluster running at a
+ * member's address can't accept our requests.
  */
 export const FOUNDING_HEADER = "x-troika-founding";
 
-/** Both fields are undefined on Cloudflare, and before the replica's first event. */
+/**
+ * The identity of this host's replica. Both fields are undefined on Cloudflare, and until the replica handles
+ * its first event.
+ */
 export const hostFounding: {
-  /** Also undefined while the replica belongs to no group. */
+  /** The cluster's founding ID, or undefined if the replica isn't a member of any cluster. */
   id: string | undefined;
   /** The incarnation of this host's replica. */
   incarnation: string | undefined;

@@ -1,10 +1,16 @@
-/** Two hosts run, but cannot talk, because they were set up with different keys or CAs, or a certificate has expired. */
+/**
+ * Explains failures between two hosts that are both running but can't authenticate each other, because they
+ * were set up with different keys or CAs, or because a certificate has expired.
+ */
 import { log } from "../telemetry/log.ts";
 import type { ReplicaName } from "./rpc.ts";
 
 const REMEDY =
   "On a member, `sudo troika hosts invite NAME=URL --out FOLDER` writes the right files for the odd host, where `sudo troika hosts install FOLDER` installs them";
-/** workerd reports a bad signature if the other authority has the same name. */
+/**
+ * Matches the TLS error for a certificate from a different CA. If both CAs have the same name, workerd
+ * reports a bad signature.
+ */
 const OTHER_AUTHORITY = /invalid peer certificate: (?:UnknownIssuer|BadSignature)/;
 const PEER_EXPIRED = /invalid peer certificate: (?:Expired|certificate expired)/;
 const OWN_EXPIRED = /received fatal alert: CertificateExpired/;
@@ -13,13 +19,16 @@ const LOG_EVERY_MS = 60_000;
 
 export class HostMismatch extends Error {}
 
-/** Unlike a wrong key or CA, this doesn't suggest that the host belongs to another cluster. */
+/**
+ * A host's certificate has expired. Unlike a wrong key or CA, this doesn't suggest that the host belongs to
+ * another cluster.
+ */
 export class ExpiredCertificate extends HostMismatch {}
 
-/** Whether the text reports an expired certificate of a host. */
+/** Whether an error message reports an expired host certificate. */
 export const namesExpiry = (text: string): boolean => text.includes(RENEWAL);
 
-/** Whether the text has the message of a {@link HostMismatch}. */
+/** Whether `text` contains the message of a {@link HostMismatch}. */
 export const namesMismatch = (text: string): boolean => text.includes(REMEDY) || namesExpiry(text);
 
 const loggedAt = new Map<string, number>();
@@ -33,7 +42,10 @@ function logged(own: ReplicaName, cause: string, remedy = REMEDY): HostMismatch 
   return remedy === RENEWAL ? new ExpiredCertificate(message) : new HostMismatch(message);
 }
 
-/** Logs the refusal. A key belongs to a pair of names, so a call that reaches another replica than it means is refused too. */
+/**
+ * Logs and returns the error for a rejected peer key. Each key is specific to a pair of replica names, so
+ * this also happens when a call reaches the wrong replica.
+ */
 export function refusedKey(own: ReplicaName, caller: ReplicaName, called: ReplicaName): HostMismatch {
   return logged(
     own,
@@ -41,7 +53,10 @@ export function refusedKey(own: ReplicaName, caller: ReplicaName, called: Replic
   );
 }
 
-/** Returns `error` itself if it has another cause. */
+/**
+ * Converts a TLS certificate error into a {@link HostMismatch} that suggests a fix. Returns any other error
+ * unchanged.
+ */
 export function explainCertificate(own: ReplicaName, called: ReplicaName, error: unknown): unknown {
   const expired = (host: ReplicaName): HostMismatch =>
     logged(own, `the certificate tls/host.pem on ${host} has expired`, RENEWAL);

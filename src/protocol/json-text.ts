@@ -1,8 +1,11 @@
-/** Typed JSON text: the compiler checks messages that are sent as text, and no message is encoded twice. */
+/**
+ * JSON strings that carry the type of their contents. They let us pass encoded messages around without losing
+ * type checking or encoding them twice.
+ */
 
 declare const VALUE: unique symbol;
 
-/** JSON text of a `Value`. */
+/** A JSON-encoded `Value`. */
 export type JsonText<Value> = string & { readonly [VALUE]: Value };
 
 export function encode<Value>(value: Value): JsonText<Value> {

@@ -1,6 +1,7 @@
 /**
- * Lets other events run between two steps of a long job. Awaiting a replica is not enough: within one process a call needs no
- * socket, and workerd serves no socket while it has such calls to run.
+ * Yields to the event loop between the steps of a long job. Awaiting a call to a replica isn't enough,
+ * because in-process calls bypass the network, and workerd doesn't poll its sockets while any of them are
+ * ready to run.
  */
 export function nextTurn(pause_ms = 0): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, pause_ms));

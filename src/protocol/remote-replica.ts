@@ -1,7 +1,9 @@
 /**
- * A replica in another process, reached by HTTP at its address. Its host lets in only callers that prove which replica they speak
- * for: each two hosts share a key, which travels in a header and therefore costs no computation. TLS keeps it secret, and proves to
- * the caller whom it gives the key.
+ * An HTTP client for a replica on another host.
+ *
+ * A host only accepts callers that can prove which replica they represent. Each pair of hosts shares a key,
+ * which is simply sent in a header, so there is nothing to sign. TLS keeps the key secret and authenticates
+ * the host that receives it.
  */
 
 import type { Hosts } from "../config/configuration.ts";
@@ -9,23 +11,26 @@ import { FOUNDING_HEADER, hostFounding } from "./host-founding.ts";
 import { explainCertificate, refusedKey } from "./host-mismatch.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
 
-/** The replica that is called. */
+/** The header with the name of the replica being called. */
 export const ADDRESSEE_HEADER = "x-troika-addressee";
-/** The replica that the caller speaks for. */
+/** The header with the name of the replica on whose behalf the call is made. */
 export const SENDER_HEADER = "x-troika-sender";
 export const KEY_HEADER = "x-troika-key";
-/** This prefix marks the path of a call that is answered by text, as {@link ReplicaStub.ask} does. */
+/** The path prefix for {@link ReplicaStub.ask} calls that are sent over HTTP. */
 export const ASK_PREFIX = "/ask";
 
-/** No call of the router takes longer than this. A call ends earlier if its request does. */
+/**
+ * The upper bound on any call from the router. A call is canceled sooner if the request that made it
+ * finishes.
+ */
 const ASK_MS_MAX = 60_000;
 
-/** Sends requests to other hosts, with the certificate of this one. */
+/** Sends requests to other hosts, using this host's client certificate. */
 export interface HostNetwork {
   fetch(url: string, init: object): Promise<Response>;
 }
 
-/** What a Worker needs to reach replicas on hosts. The fields are undefined in a Worker that reaches none. */
+/** What a Worker needs to call self-hosted replicas. Both fields are undefined if it never calls any. */
 export interface HostAccess {
   readonly network: HostNetwork | undefined;
   readonly hosts: Hosts | undefined;
@@ -39,9 +44,10 @@ export class RemoteReplica implements ReplicaStub {
   readonly #headers: Readonly<Record<string, string>>;
 
   /**
-   * @param name the replica that is called
-   * @param own the replica that calls. A router speaks for any replica of its process, or for the one that it calls
-   * @throws if there is no key for the two
+   * @param name The replica to call.
+   * @param own The replica on whose behalf we call. A router uses its local replica, or `name` if it has
+   *   none.
+   * @throws If no key is configured for this pair of replicas.
    */
   constructor({ network, hosts }: HostAccess, name: ReplicaName, address: string, own = hosts?.own ?? name) {
     const key = hosts?.keyOf(own, name);
@@ -54,7 +60,11 @@ export class RemoteReplica implements ReplicaStub {
     this.#headers = { [SENDER_HEADER]: own, [KEY_HEADER]: key, [ADDRESSEE_HEADER]: name };
   }
 
-  /** @param arriving is told the length of the answer when its first bytes are here */
+  /**
+   * Makes a call and returns the response body.
+   *
+   * @param arriving Called with the response's content length as soon as its headers arrive.
+   */
   async ask(
     path: string,
     text: string,

@@ -1,12 +1,15 @@
-/** A replica has a name, and a Raft identity made of name and incarnation. After it loses its storage, only the name stays. */
+/**
+ * Helpers for Raft IDs, which have the form `name.incarnation`. A replica that loses its storage keeps its
+ * name but gets a new incarnation, and therefore a new ID.
+ */
 import type { ReplicaName } from "./rpc.ts";
 
-/** The Raft identity of a member. */
+/** Builds a member's Raft ID. */
 export function idOf({ name, incarnation }: { readonly name: string; readonly incarnation: string }): string {
   return `${name}.${incarnation}`;
 }
 
-/** The name in a Raft identity. */
+/** Extracts the replica name from a Raft ID. */
 export function nameOf(id: string): ReplicaName {
   const dot = id.lastIndexOf(".");
   return dot < 0 ? id : id.slice(0, dot);

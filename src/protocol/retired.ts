@@ -1,4 +1,7 @@
-/** Calls to the objects of a cluster that is no longer the configured one. */
+/**
+ * Calls for inspecting and erasing the Durable Objects of a retired cluster, meaning one that the
+ * configuration no longer points to.
+ */
 import type { Configuration } from "../config/configuration.ts";
 import { JURISDICTIONS } from "../config/regions.ts";
 import type { ReplicaName, ReplicaStub } from "./rpc.ts";
@@ -11,18 +14,21 @@ export interface RetiredRequest {
 }
 
 export interface RetiredReplica {
-  /** The names of the replicas that the object knows. */
+  /** The cluster's members, as far as this object knows. */
   readonly members: readonly ReplicaName[];
-  /** The size is 0 if the object is a member of no group. */
+  /** The size of the object's database, or 0 if it doesn't belong to a cluster. */
   readonly bytes: number;
 }
 
 export type AskRetired = (request: RetiredRequest) => Promise<RetiredReplica>;
 
-/** Every object that may be this replica of that cluster. */
+/** Returns a client for every Durable Object that could be the given replica of the given cluster. */
 export type RetiredObjects = (cluster_id: string, replica: ReplicaName) => readonly AskRetired[];
 
-/** Nothing records where the old cluster was, so all scripts and jurisdictions are tried. */
+/**
+ * Creates the lookup for a retired cluster's objects. We have no record of where that cluster ran, so the
+ * lookup covers every replica binding and jurisdiction.
+ */
 export function retiredObjects(env: ReplicaBindings, configuration: Configuration): RetiredObjects {
   const namespaces = Object.entries(env).flatMap(([binding, namespace]) =>
     /^REPLICA(?:_\d+)?$/.test(binding) ? [namespace as ReplicaBindings["REPLICA"]] : [],

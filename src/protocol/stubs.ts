@@ -1,6 +1,6 @@
 /**
- * How the router and the other replicas reach a replica: as a Durable Object of this Worker or of another one, or in a process on
- * another host.
+ * Creates the stubs through which routers and replicas call a replica. The target can be a Durable Object in
+ * this Worker or another one, or a process on another host.
  */
 import { type Configuration, replicaNames } from "../config/configuration.ts";
 import type { Jurisdiction } from "../config/regions.ts";
@@ -16,8 +16,9 @@ export interface ReplicaNamespace<Id, Stub> {
 }
 
 /**
- * Returns undefined without a jurisdiction, and on workerd, which has none, because a local cluster runs with the
- * variables of a deployed one.
+ * Restricts a namespace to a jurisdiction. Returns undefined if there is none, or if we are running on plain
+ * workerd, which doesn't support jurisdictions. That isn't an error, because a local cluster may run with a
+ * deployed cluster's settings.
  */
 export function within<Id, Stub>(
   namespace: ReplicaNamespace<Id, Stub>,
@@ -31,15 +32,18 @@ export function within<Id, Stub>(
   }
 }
 
-/** The platform would repeat a failed call for seconds. A replica that restarts would then look slow, and calls would overtake each other. */
+/**
+ * Disables Cloudflare's automatic retries, which continue for several seconds. They would make a restarting
+ * replica look slow, and could reorder calls.
+ */
 const NO_RETRIES = { retry: { maxRetries: 0 } } as const;
 
 /**
- * Makes a new stub: one whose call has failed stays broken.
+ * Creates a new stub. Once a call on a stub has failed, that stub is permanently broken.
  *
- * @param location_hint for a replica that is not among the configured ones. The platform looks at a hint only in the first call
- *   that an object ever gets
- * @param address where the replica is, if it is not where the group knows it
+ * @param location_hint The location for a replica that isn't in the configuration. Cloudflare only honors the
+ *   hint on an object's very first call.
+ * @param address Overrides the address that the cluster has for the replica.
  */
 export type GetStub<Stub> = (replica: ReplicaName, location_hint?: string, address?: Address) => Stub;
 
@@ -59,28 +63,32 @@ export function stubsOf<Id, Stub>(
   };
 }
 
-/** The URL of a host, or the name of a binding in each Worker of the group. */
+/** Either a host's URL, or the name of a binding that exists in all of the cluster's Workers. */
 export type Address = string;
 
-/** The address that the group has recorded of a member, by its Raft identity or, in the router, by its name. */
+/** Looks up a member's recorded address. Replicas pass a Raft ID, and routers pass a name. */
 export type AddressOf = (member: string) => Address | undefined;
 
 type Objects = ReplicaNamespace<unknown, ReplicaStub>;
 
-/** What a Worker can call. Replicas in other Workers are reached through more bindings, which their addresses name. */
+/**
+ * The bindings that a Worker uses to call replicas. Replicas in other Workers have additional bindings, which
+ * are looked up by address.
+ */
 export interface ReplicaBindings {
   readonly REPLICA: Objects;
   readonly HOST_NETWORK?: HostNetwork;
 }
 
-/** Where a replica can be called: a class of objects, or the URL of a host. */
+/** Where to call a replica: a Durable Object namespace or a host's URL. */
 export type Place = Objects | string;
 
 /**
- * Finds the place of a member. An address of the configuration counts where none is recorded, and where the recorded one cannot be
- * reached from here: a Worker and a host reach the same replica in different ways.
+ * Resolves a member's endpoint. It prefers the address recorded in the log, and falls back to the configured
+ * address if there is none or it isn't usable from here. That can happen because Workers and hosts reach the
+ * same replica in different ways.
  *
- * @param given is used instead of both
+ * @param given Overrides both the recorded and the configured address.
  */
 export type FindPlace = (member: string, given?: Address) => Place;
 
@@ -99,7 +107,8 @@ export function placesOf(env: ReplicaBindings, configuration: Configuration, rec
     const first = given ?? recorded(member);
     const second = given === undefined ? addresses.get(name) : undefined;
     if (first === undefined && second === undefined) {
-      // This process would create another replica, which fails together with its own.
+      // Falling back to the local binding would create a second replica on this host, and the two would
+      // always fail together.
       if (hosts?.own !== undefined && name !== hosts.own)
         throw new Error(`the address of ${name} is not known`);
       return env.REPLICA;
@@ -110,7 +119,7 @@ export function placesOf(env: ReplicaBindings, configuration: Configuration, rec
   };
 }
 
-/** Returns the replicas as the router calls them. */
+/** Creates the function that the router uses to get a stub for a local or remote replica. */
 export function replicasOf(
   env: ReplicaBindings,
   configuration: Configuration,
@@ -128,7 +137,10 @@ export function replicasOf(
   };
 }
 
-/** The platform says that the object has more calls than it can take. To call again at once would make that worse. */
+/**
+ * Whether Cloudflare rejected a call because the Durable Object is overloaded. Retrying immediately would
+ * make that worse.
+ */
 export function isOverloaded(error: unknown): error is Error {
   return error instanceof Error && "overloaded" in error && error.overloaded === true;
 }

@@ -1,41 +1,48 @@
 /**
- * Versions of the formats in which replicas store and send data. A version rises only when older code could not read the new
- * format. A new kind of record needs no new version: it gets its own table (record-kinds.ts).
+ * Version numbers for the formats in which replicas store and send data. Bump a version only if older code
+ * couldn't read the new format. A new record kind doesn't need one, because it gets its own table (see
+ * record-kinds.ts).
  *
- * During a deployment, replicas of two releases exchange messages, log entries and rows of tables for some minutes. So one release
- * learns to read a new version, and the next release writes it. The layout of the tables is local: newer code converts it when
- * it opens them.
+ * During a deployment, replicas on two different releases exchange messages, log entries and table rows for
+ * several minutes. A format change therefore takes two releases: the first learns to read the new version,
+ * and the second starts writing it. The exception is the table schema, which is local to each replica and is
+ * migrated when the database is opened.
  */
 
 interface VersionRange {
   /** The oldest version that this code reads. */
   readonly oldest: number;
-  /** The newest version. This code writes it. */
+  /** The newest version, which is the one that this code writes. */
   readonly newest: number;
 }
 
 export const VERSIONS = {
-  /** Requests of one replica to another, and their answers. */
+  /** The format of requests and responses between replicas. */
   messages: { oldest: 2, newest: 2 },
-  /** Rows of the log. */
+  /** The format of log rows. */
   log: { oldest: 2, newest: 2 },
-  /** The tables and their columns. Version 3 added a table for bodies that are larger than a row. */
+  /** The database schema. Version 3 added a table for bodies that don't fit in one row. */
   tables: { oldest: 2, newest: 3 },
   /**
-   * Rows of the tables that hold several records. They travel in snapshots. Since version 3 an index entry may also be that of
-   * a task that was assigned before. Versions 4 and 5 have state of rules 8 and 9, and are written only once all
-   * replicas know these: older releases then refuse the state. Later rules need no version here, because this code refuses
-   * state whose rules it lacks.
+   * The format of rows that pack several records, which are also sent in snapshots. Since version 3, an index
+   * entry can also describe a task that has been assigned before.
+   *
+   * Versions 4 and 5 mark the state of state machine versions 8 and 9, so that older releases reject it. They
+   * are written only once all replicas support them. Later state machine versions need no bump here, because
+   * this code already rejects state from a version that it doesn't support.
    */
   pages: { oldest: 2, newest: 5 },
-  /** Single records. They travel in snapshots, too. */
+  /** The format of individual records, which are also sent in snapshots. */
   records: { oldest: 1, newest: 1 },
 } as const satisfies Readonly<Record<string, VersionRange>>;
 
-/** The version of pages that hold nothing of rules 8. */
+/** The page format that is used before state machine version 8. */
 export const PLAIN_PAGES = 3;
 
-/** The oldest version of pages that every release without these rules refuses. */
+/**
+ * Returns the page format to write for a state machine version. It is the oldest format that ensures that
+ * releases without that version reject the state.
+ */
 export function pagesFor(rules: number): number {
   if (rules < 8) return PLAIN_PAGES;
   return rules === 8 ? 4 : 5;
@@ -43,7 +50,7 @@ export function pagesFor(rules: number): number {
 
 export type Versioned = keyof typeof VERSIONS;
 
-/** What an operator can do about a message, and about stored data, that this code does not read. */
+/** Advice for the operator when a message or stored data has an unsupported version. */
 const REMEDIES = {
   sent: {
     older: "upgrade the replica that sent it",
@@ -56,7 +63,7 @@ const REMEDIES = {
   },
 };
 
-/** Data in a format that this code does not know. */
+/** Thrown for data in a format that this release doesn't support. */
 export class Unreadable extends Error {}
 
 export class UnknownVersion extends Unreadable {
@@ -74,14 +81,14 @@ function versionOf(value: unknown): unknown {
   return (value as { readonly v?: unknown } | null)?.v;
 }
 
-/** Whether this code reads the version that `value` says it has. */
+/** Whether this release supports the format version in `value.v`. */
 export function isReadable(kind: Versioned, value: unknown): boolean {
   const version = versionOf(value);
   const { oldest, newest } = VERSIONS[kind];
   return typeof version === "number" && version >= oldest && version <= newest;
 }
 
-/** @throws {UnknownVersion} unless it {@link isReadable} */
+/** Throws {@link UnknownVersion} if this release doesn't support the format version in `value.v`. */
 export function checkVersion(kind: Versioned, what: string, value: unknown): void {
   if (!isReadable(kind, value)) throw new UnknownVersion(kind, what, versionOf(value));
 }

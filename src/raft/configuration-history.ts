@@ -1,14 +1,17 @@
 /**
- * The configurations in this replica's log since its newest snapshot, oldest first. The last one is in
- * force, committed or not (§4.1). Older ones are needed when their successor is overwritten, and to label
- * a snapshot that ends before the last one.
+ * Tracks the configurations in this replica's log since its latest snapshot, oldest first. The last one is in
+ * effect whether or not it is committed (§4.1). We keep the older ones to fall back on if the log is
+ * truncated, and to describe snapshots taken at an earlier index.
  */
 import type { Configuration, LogIndex } from "./messages.ts";
 
 export class ConfigurationHistory {
   #known: { readonly index: LogIndex; readonly configuration: Configuration }[] = [];
 
-  /** `initial` is the configuration at the start of the log. A replica that is to be added has none. */
+  /**
+   * `initial` is the configuration at the start of the log. It is undefined for a replica that has yet to
+   * join.
+   */
   constructor(initial: Configuration | undefined, index: LogIndex) {
     if (initial !== undefined) this.#known.push({ index, configuration: initial });
   }
@@ -22,7 +25,7 @@ export class ConfigurationHistory {
     return this.#known.at(-1)?.index ?? 0;
   }
 
-  /** The configuration in force at `index`; `undefined` before the oldest known one. */
+  /** Returns the configuration in effect at `index`, or undefined if that predates the oldest known one. */
   at(index: LogIndex): Configuration | undefined {
     return this.#known.findLast((known) => known.index <= index)?.configuration;
   }
@@ -31,14 +34,17 @@ export class ConfigurationHistory {
     this.#known.push({ index, configuration });
   }
 
-  /** The log was truncated from `index` on. True if the current configuration changed. */
+  /**
+   * Drops the configurations at or after `index` when the log is truncated. Returns true if the current one
+   * changed.
+   */
   truncateFrom(index: LogIndex): boolean {
     const before = this.#known.length;
     while (this.index >= index) this.#known.pop();
     return this.#known.length < before;
   }
 
-  /** A snapshot replaced the log up to `index`. */
+  /** Restarts the history after a snapshot has replaced the log up to `index`. */
   reset(index: LogIndex, configuration: Configuration): void {
     this.#known = [{ index, configuration }];
   }

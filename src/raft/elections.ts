@@ -1,8 +1,9 @@
 /**
- * Elections (§3.4) with pre-votes (§9.6) and leader stickiness (§4.2.3), and leadership transfer (§3.10).
+ * Implements elections (§3.4), including pre-vote (§9.6), leader stickiness (§4.2.3) and leadership transfer
+ * (§3.10).
  *
- * A refused candidate does not give up at once. Its candidacy ends with its election timeout, with a newer
- * term or with a message from a leader; until then, late votes can still complete a majority.
+ * A candidate doesn't give up when it is rejected. It keeps campaigning until its election timeout expires,
+ * it sees a newer term or it hears from a leader, so late votes can still give it a quorum.
  */
 import type {
   LogPosition,
@@ -17,7 +18,7 @@ import { isQuorum } from "./quorum.ts";
 import { type Refused, refused, type Started } from "./raft.ts";
 import type { Candidacy, ReplicaState } from "./replica-state.ts";
 
-/** Must not be called for a leader. Has no effect on a replica without a vote. */
+/** Starts an election, unless this replica isn't a voter. Must not be called on the leader. */
 export function campaign<Command>(state: ReplicaState<Command>): void {
   if (!state.isVoter) return;
   if (state.options.preVote && !state.mayBeginTerm) requestPreVotes(state);
@@ -31,7 +32,7 @@ function requestPreVotes<Command>(state: ReplicaState<Command>): void {
   for (const to of state.otherVoters) {
     state.outbox.sendNow({ type: "pre-vote-request", from, to, term, lastLog: log.last });
   }
-  // Unlike a vote, its own pre-vote need not be durable.
+  // Count our own pre-vote immediately. Unlike a real vote, it doesn't have to be durable.
   countVote(state, candidacy, from, true);
 }
 
@@ -43,7 +44,10 @@ function requestVotes<Command>(state: ReplicaState<Command>, transfer: boolean):
   }
 }
 
-/** The candidate's own vote is counted like the others, once it is durable. A late refusal does not revoke a vote. */
+/**
+ * Records a vote or pre-vote, and advances the election once a quorum has granted it. The candidate's own
+ * vote is also counted here, once it is durable. A late rejection doesn't undo a granted vote.
+ */
 export function countVote<Command>(
   state: ReplicaState<Command>,
   { type, votes }: Candidacy,
@@ -58,7 +62,10 @@ export function countVote<Command>(
   else state.becomeLeader();
 }
 
-/** Changes neither term, vote nor leader: a replica that was partitioned must not disturb the group. */
+/**
+ * Responds to a pre-vote request. This never changes our term, vote or leader, so that a replica returning
+ * from a partition can't disrupt the group.
+ */
 export function onPreVoteRequest<Command>(state: ReplicaState<Command>, request: PreVoteRequest): void {
   const { from: to, term, lastLog } = request;
   const hasVote = term > state.term || (term === state.term && canVoteFor(state, to));
@@ -67,13 +74,15 @@ export function onPreVoteRequest<Command>(state: ReplicaState<Command>, request:
   const answer = { type: "pre-vote-response", from: state.id, to, granted } as const;
   state.outbox.sendNow({ ...answer, term: granted ? term : state.term });
   if (granted) state.yieldTo(to);
-  // The other one has lost its leader too, so it may grant now what it refused before.
+  // The sender can't win, but it has evidently lost the leader too. Ask again, since it may now grant a
+  // pre-vote that it rejected earlier.
   else if (!mayWin && state.role.type === "pre-candidate") requestPreVotes(state);
 }
 
 export function onPreVoteResponse<Command>(state: ReplicaState<Command>, response: PreVoteResponse): void {
   const { from, term, granted } = response;
-  // Otherwise replicas in different terms could refuse each other forever.
+  // Adopt the newer term from a rejection. Otherwise, replicas in different terms could reject each other
+  // forever.
   if (!granted && term > state.term) state.becomeFollower(term, undefined);
   if (state.role.type !== "pre-candidate" || (granted && term !== state.term + 1)) return;
   countVote(state, state.role, from, granted);
@@ -82,7 +91,7 @@ export function onPreVoteResponse<Command>(state: ReplicaState<Command>, respons
 export function onVoteRequest<Command>(state: ReplicaState<Command>, request: VoteRequest): void {
   const { from, term, lastLog, transfer } = request;
   if (term > state.term) {
-    // No response, because its term could depose a leader that is alive.
+    // Ignore the request while we have a live leader. Responding in the new term could depose that leader.
     if (state.options.checkQuorum && !transfer && state.hasActiveLeaderBeside(from)) return;
     state.becomeFollower(term, undefined);
   }
@@ -102,7 +111,7 @@ export function onVoteResponse<Command>(state: ReplicaState<Command>, response: 
   countVote(state, state.role, from, granted);
 }
 
-/** Whether the vote in the current term is free, or was given to this candidate. */
+/** Whether our vote in the current term is still available, or already went to this candidate. */
 function canVoteFor<Command>({ vote, leader }: ReplicaState<Command>, candidate: ReplicaId): boolean {
   return vote === candidate || (vote === undefined && leader === undefined);
 }
@@ -115,7 +124,10 @@ function isUpToDate<Command>(state: ReplicaState<Command>, candidate: LogPositio
   return state.configuration !== undefined && state.log.isCoveredBy(candidate);
 }
 
-/** The leader stops accepting proposals, completes the successor's log, then asks it to campaign. */
+/**
+ * Starts a leadership transfer. The leader stops accepting proposals, brings the successor's log up to date,
+ * and then asks it to campaign.
+ */
 export function transferLeadership<Command>(
   state: ReplicaState<Command>,
   successor: ReplicaId,
@@ -134,8 +146,8 @@ export function transferLeadership<Command>(
 }
 
 /**
- * The leader asks this replica to campaign. It must hold the leader's last entry durably, or the election
- * would be lost and the group without a leader for a while.
+ * Handles the leader's request to campaign. We comply only if we have persisted the leader's last entry.
+ * Otherwise we could lose the election and leave the group leaderless for a while.
  */
 export function onTimeoutNow<Command>(state: ReplicaState<Command>, message: TimeoutNow): void {
   const { from, term, expected } = message;

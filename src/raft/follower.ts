@@ -35,7 +35,8 @@ function isContiguous<Command>({ term, previous, entries }: AppendRequest<Comman
 
 export function onHeartbeat<Command>(state: ReplicaState<Command>, heartbeat: Heartbeat): void {
   if (!acceptLeader(state, heartbeat)) return;
-  // A leader sends no commit index beyond what it knows to match; a higher one was meant for another log.
+  // The leader never sends a commit index beyond what it knows we have. An index past the end of our log must
+  // refer to a different log, so ignore it.
   if (heartbeat.commit <= state.log.last.index) state.commitTo(heartbeat.commit);
   const quiesced = agreesToQuiesce(state, heartbeat);
   if (quiesced) state.quiesce();
@@ -43,9 +44,9 @@ export function onHeartbeat<Command>(state: ReplicaState<Command>, heartbeat: He
 }
 
 /**
- * Whether this replica holds the leader's whole log and all of it is committed. A proposal that was
- * overtaken by a later message is void: the leader may have gone on without sending anything that would
- * wake this replica.
+ * Decides whether to accept the leader's proposal to go idle. We must have the leader's entire log, and all
+ * of it must be committed. We ignore a proposal that a later message has overtaken, because the leader may be
+ * active again and might send nothing else that would wake us.
  */
 function agreesToQuiesce<Command>(state: ReplicaState<Command>, heartbeat: Heartbeat): boolean {
   const { commit, last } = state.log;
@@ -54,7 +55,10 @@ function agreesToQuiesce<Command>(state: ReplicaState<Command>, heartbeat: Heart
   return heartbeat.quiesce && holdsAll && isNewest;
 }
 
-/** A leader of an older term is told the newer one. That also lets a replica with a too high term rejoin. */
+/**
+ * Returns whether the sender is the current leader. If its term is stale, we respond with ours so that it
+ * steps down. This is also how a replica whose term has run ahead rejoins the group.
+ */
 function acceptLeader<Command>(
   state: ReplicaState<Command>,
   message: AppendRequest<Command> | Heartbeat,
@@ -71,7 +75,10 @@ function respond<Command>(
   outbox.sendAfterPersist({ type: "heartbeat-response", from: id, to, term, round, quiesced });
 }
 
-/** The host holds the offered image durably. An offer of an older term is accepted too: its entries are committed. */
+/**
+ * Handles a snapshot offer, after the host has durably stored the snapshot's data. Offers from older terms
+ * are accepted too, because a snapshot contains only committed entries.
+ */
 export function onSnapshotOffer<Command>(state: ReplicaState<Command>, offer: SnapshotOffer): void {
   const { from: to, term, snapshot } = offer;
   const { last } = snapshot;
@@ -79,7 +86,8 @@ export function onSnapshotOffer<Command>(state: ReplicaState<Command>, offer: Sn
   if (term >= state.term && !state.acceptLeader(to, term, offer.round)) return;
   const { log } = state;
   if (last.index > log.commit) {
-    // A log that matches at the last entry may hold acknowledged entries after it, which must be kept.
+    // If our log already contains the snapshot's last entry, just commit up to it. Installing the snapshot
+    // could discard later entries that we have acknowledged.
     if (log.termAt(last.index) === last.term) state.commitTo(last.index);
     else state.installSnapshot(snapshot);
   }

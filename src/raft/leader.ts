@@ -1,13 +1,18 @@
 /**
- * What a replica knows only while it leads, and what it sends. Created when it is elected and dropped as a
- * whole when it stops leading.
+ * The leader's volatile state and replication logic. A `Leadership` is created when a replica wins an
+ * election, and discarded when it steps down.
  *
- * Messages are not sent when they become possible but once per batch: {@link Leadership.sendMessages} sends
- * each peer the least that covers everything it needs, so many proposals, a new commit index and a read
- * share one append. A peer without a due append gets at most one heartbeat, for one of three reasons: the
- * heartbeat interval has passed, a new round has begun (usually for a read), or the peer holds entries that
- * it does not know to be committed, and a read there waits for them or no append has followed within
- * `commitNoticeAfter`. Entries for a peer that may lag wait equally long, if the others are a majority.
+ * Messages are generated once per batch. {@link Leadership.sendMessages} sends each peer as few as possible,
+ * so many proposals, a new commit index and a read can all share one append. A peer that isn't due an append
+ * receives at most one heartbeat, for any of these reasons:
+ *
+ * - The heartbeat interval has passed.
+ * - A new confirmation round has started, usually for a read.
+ * - The peer hasn't been told that some of its entries are committed, and either a read is waiting for them
+ *   or no append has followed within `commitNoticeAfter`.
+ *
+ * If a peer is allowed to lag and the others form a quorum without it, its entries are also delayed by up to
+ * `commitNoticeAfter`.
  */
 import type { ConfigurationHistory } from "./configuration-history.ts";
 import type { RaftLog } from "./log.ts";
@@ -34,7 +39,7 @@ interface LeaderContext<Command> {
   /** The newest durable snapshot. */
   readonly snapshot: () => SnapshotDescriptor | undefined;
   readonly timing: Timing;
-  /** `timing.leaderStickiness`, as the host has extended it. */
+  /** Returns `timing.leaderStickiness` plus any extension that the host has requested. */
   readonly peerTimeout: () => Millis;
   readonly limits: Limits;
   readonly mayLag: (peer: ReplicaId) => boolean;
@@ -58,14 +63,14 @@ export class Leadership<Command> {
   /** Index of the no-op entry that begins the term. */
   readonly #barrier: LogIndex;
   readonly #tracker: ProgressTracker;
-  /** The newest round. */
+  /** The latest leadership confirmation round. */
   #round: Round = 0;
   #needsRound = false;
   /** The round in which the leader proposed to quiesce. */
   #quiesceRound: Round | undefined;
   /** When the last request arrived. */
   #activeAt: Millis;
-  /** Uncommitted proposals of this term, by their last index. */
+  /** The last index and size of each uncommitted proposal in this term. */
   readonly #uncommitted: { readonly through: LogIndex; readonly bytes: number }[] = [];
   #uncommittedBytes = 0;
   #transfer: Transfer | undefined;
@@ -79,7 +84,7 @@ export class Leadership<Command> {
     this.#activeAt = now;
   }
 
-  /** A configuration was appended and is in force. */
+  /** Updates the set of tracked peers after a new configuration is appended. */
   configurationChanged(now: Millis): void {
     this.#tracker.update(this.#context.log.last.index, now);
   }
@@ -88,12 +93,12 @@ export class Leadership<Command> {
     return this.#tracker.status;
   }
 
-  /** Whether an entry of this term is committed, and with it all earlier entries. */
+  /** Whether the leader has committed an entry in its own term, and therefore all earlier entries too. */
   get isEstablished(): boolean {
     return this.#context.log.commit >= this.#barrier;
   }
 
-  /** Why neither the membership nor the leader can be changed now; `undefined` if they can. */
+  /** Returns the reason why a membership change or leadership transfer can't start now, if any. */
   changeRefusal(now: Millis): Refusal | undefined {
     const { configurations, log } = this.#context;
     if (this.#transfer !== undefined) return { type: "transferring", successor: this.#transfer.successor };
@@ -103,7 +108,7 @@ export class Leadership<Command> {
     return undefined;
   }
 
-  /** Why `replica` cannot be promoted or lead; `undefined` if it has caught up. */
+  /** Returns a rejection if `replica` is too far behind to be promoted or become leader. */
   catchUpRefusal(replica: ReplicaId, now: Millis): Refusal | undefined {
     const { log, peerTimeout } = this.#context;
     const keepsUp = this.#tracker.peers.get(replica)?.keepsUp(log.commit, now, peerTimeout()) ?? false;
@@ -126,7 +131,10 @@ export class Leadership<Command> {
     }
   }
 
-  /** Whether a proposal of `bytes` fits the limit for uncommitted ones. A single one always does. */
+  /**
+   * Whether a proposal of this size fits within the limit on uncommitted bytes. It always does if nothing
+   * else is uncommitted.
+   */
   hasRoomFor(bytes: number): boolean {
     return (
       this.#uncommittedBytes === 0 || this.#uncommittedBytes + bytes <= this.#context.limits.uncommittedBytes
@@ -201,12 +209,12 @@ export class Leadership<Command> {
     this.#transfer = undefined;
   }
 
-  /** Postpones quiescence. */
+  /** Records activity, which postpones going idle. */
   active(now: Millis): void {
     this.#activeAt = now;
   }
 
-  /** Ends quiescence. Followers recognize the end by a new round. */
+  /** Leaves the idle state, and starts a new round so that the followers wake up too. */
   wake(now: Millis): void {
     this.active(now);
     this.#quiesceRound = undefined;
@@ -230,7 +238,7 @@ export class Leadership<Command> {
     return this.#reachablePeers(now).every(({ matched }) => matched === index);
   }
 
-  /** An unreachable follower does not keep the group awake. */
+  /** Returns the peers that have responded recently. Only these can keep the group from going idle. */
   #reachablePeers(now: Millis): readonly PeerProgress[] {
     const peerTimeout = this.#context.peerTimeout();
     return [...this.#tracker.peers.values()].filter(({ respondedAt }) => now < respondedAt + peerTimeout);
@@ -247,7 +255,7 @@ export class Leadership<Command> {
     if (requester) this.#tracker.peers.get(requester.replica)?.readStarted(log.commit, requester.commit);
   }
 
-  /** Reads that a majority has confirmed. */
+  /** Removes and returns the pending reads that a quorum has confirmed. */
   grantReads(): readonly ReadResult[] {
     if (this.reads.isEmpty) return [];
     const confirmed = this.#tracker.quorumReached(this.#round, ({ roundConfirmed }) => roundConfirmed);
@@ -265,12 +273,12 @@ export class Leadership<Command> {
     return due;
   }
 
-  /** Sends each peer what it needs now. */
+  /** Sends each peer any appends, heartbeats or snapshot offers that are due. */
   sendMessages(now: Millis, send: Send<Command>): void {
     const { log } = this.#context;
     const isIdle = this.#isIdle(now);
     if (!isIdle && this.#quiesceRound !== undefined) {
-      // A newer round wakes the followers that have agreed already.
+      // Withdraw the proposal to go idle. A new round wakes any followers that have already accepted it.
       this.#quiesceRound = undefined;
       this.#needsRound = true;
     }
@@ -289,7 +297,9 @@ export class Leadership<Command> {
     this.#askSuccessor(now, send);
   }
 
-  /** Whether entries for this peer wait for more, because a majority gets them without it. */
+  /**
+   * Whether to hold back this peer's entries for a larger batch, because the others already form a quorum.
+   */
   #mayWait(id: ReplicaId, peer: PeerProgress, responsive: ReadonlySet<ReplicaId>, now: Millis): boolean {
     const { log, mayLag } = this.#context;
     if (peer.next > log.last.index || !mayLag(id) || !peer.isResponsive(now, this.#lagMax)) return false;
@@ -310,7 +320,7 @@ export class Leadership<Command> {
     return this.#round;
   }
 
-  /** True if an append was sent. */
+  /** Sends as many appends as flow control allows. Returns true if it sent any. */
   #sendAppends(to: ReplicaId, peer: PeerProgress, now: Millis, send: Send<Command>): boolean {
     const { id: from, term, log, limits } = this.#context;
     const { commit } = log;
@@ -337,7 +347,9 @@ export class Leadership<Command> {
     }
   }
 
-  /** Offers a snapshot to a peer that needs entries which were deleted. Without a snapshot that covers them it has to wait. */
+  /**
+   * Offers a snapshot to a peer that needs compacted entries. Does nothing if no snapshot covers them yet.
+   */
   #offerSnapshot(to: ReplicaId, peer: PeerProgress, now: Millis, send: Send<Command>): void {
     const { id: from, term } = this.#context;
     const snapshot = this.#context.snapshot();
@@ -367,7 +379,10 @@ export class Leadership<Command> {
     return peer.hasWaitingReads || now >= peer.commitNoticeDueAt;
   }
 
-  /** Whether the peer holds entries that it does not know to be committed, and no append is to follow or a read waits for them. */
+  /**
+   * Whether the peer needs a heartbeat to learn the new commit index, because no append is coming to carry it
+   * or a read is waiting for it.
+   */
   #hasCommitNews({ matched, commitSent, hasWaitingReads }: PeerProgress): boolean {
     const { log } = this.#context;
     return (hasWaitingReads || log.commit === log.last.index) && Math.min(log.commit, matched) > commitSent;
@@ -388,7 +403,10 @@ export class Leadership<Command> {
     peer.commitSent = Math.max(peer.commitSent, commit);
   }
 
-  /** Asks the successor to campaign once it holds the whole log, and again after each heartbeat interval: the message may be lost. */
+  /**
+   * Asks the successor to campaign once it has the entire log. The message may be lost, so we resend it every
+   * heartbeat interval.
+   */
   #askSuccessor(now: Millis, send: Send<Command>): void {
     const { id: from, term, log, timing } = this.#context;
     const transfer = this.#transfer;

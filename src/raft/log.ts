@@ -1,19 +1,22 @@
 /**
- * The log: entries that storage holds durably, followed by a tail in memory that the host has not reported
- * durable yet. Also keeps track of which entries were handed out to be written and to be applied.
+ * The Raft log, which consists of the entries in storage followed by an in-memory tail that isn't durable
+ * yet. It also tracks which entries have been passed to the host to persist and to apply.
  */
 import type { Entry, LogIndex, LogPosition, Millis, Term } from "./messages.ts";
 import type { LogReader } from "./raft.ts";
 
 interface Run<Command> {
   readonly entries: readonly Entry<Command>[];
-  /** Size of their commands. */
+  /** The total size of the entries' commands. */
   readonly bytes: number;
 }
 
 /** The result of {@link RaftLog.place}. */
 type Placement<Command> =
-  /** The logs match up to `through`. `added` was appended, and replaced everything from its first index on. */
+  /**
+   * The logs now match up to `through`. `added` lists the appended entries, which replaced any conflicting
+   * suffix.
+   */
   | { readonly type: "matched"; readonly through: LogIndex; readonly added: readonly Entry<Command>[] }
   | { readonly type: "conflict"; readonly hint: LogPosition }
   /** The request contradicts a committed entry. */
@@ -31,13 +34,14 @@ export class RaftLog<Command> {
   #last: LogPosition;
   #lastTime: Millis;
 
-  /** Last index handed out to be written. */
+  /** The last index that has been passed to the host to persist. */
   #handedOut: LogIndex;
-  /** Batches that are being written, and the last index of each that is still part of this log. */
+  /** The batches being persisted. `through` is the batch's last index that hasn't since been truncated. */
   #writing: { readonly sequence: number; through: LogIndex }[] = [];
   /**
-   * The newest snapshot that replaced the log, and the batch that contains it. Until it is written, storage
-   * still has the old log, and the term of the snapshot's last entry is known only here.
+   * The latest snapshot that replaced the log, and the sequence number of the batch that persists it. Until
+   * that batch is written, storage still contains the old log, so the term of the snapshot's last entry has
+   * to come from here.
    */
   #snapshot: { readonly last: LogPosition; sequence?: number; written: boolean } | undefined;
 
@@ -83,12 +87,15 @@ export class RaftLog<Command> {
     return this.#snapshot?.written === true ? this.#snapshot.last.index : 0;
   }
 
-  /** Last index handed out to be applied. */
+  /** The last index that has been passed to the host to apply. */
   get delivered(): LogIndex {
     return this.#delivered;
   }
 
-  /** `undefined` after the last entry, and for deleted ones except the newest of them. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if it is past the end of the log or compacted. The
+   * term of the last compacted entry is still available.
+   */
   termAt(index: LogIndex): Term | undefined {
     if (index === this.#last.index) return this.#last.term;
     if (index > this.#last.index) return undefined;
@@ -96,7 +103,7 @@ export class RaftLog<Command> {
     return this.#storedTerm(index);
   }
 
-  /** The entry must exist. */
+  /** Returns the timestamp of the entry at `index`, which must exist. */
   timeAt(index: LogIndex): Millis {
     return this.#read(index, index + 1, 0).entries[0]?.time ?? 0;
   }
@@ -109,8 +116,9 @@ export class RaftLog<Command> {
   }
 
   /**
-   * The last position from `floor` to `index` whose term is not newer than `term`; `floor` if there is none.
-   * Terms never decrease along the log, so this is a binary search. Terms of deleted entries count as older.
+   * Finds the last position between `floor` and `index` whose term is at most `term`, or `floor` if there is
+   * none. Terms never decrease along the log, so we can use binary search. Compacted entries are treated as
+   * having an older term.
    */
   lastWithin(floor: LogIndex, index: LogIndex, term: Term): LogPosition {
     let low = Math.min(floor, index);
@@ -123,7 +131,7 @@ export class RaftLog<Command> {
     return { index: low, term: this.termAt(low) ?? 0 };
   }
 
-  /** Appends entries, after deleting all entries from the first one's index on. */
+  /** Appends entries, first truncating the log at the index of the first new one. */
   append(entries: readonly Entry<Command>[]): void {
     const [first] = entries;
     const last = entries.at(-1);
@@ -143,12 +151,12 @@ export class RaftLog<Command> {
   }
 
   /**
-   * The consistency check of a follower (§3.5). Entries that match are kept, however old the request is;
-   * the log is replaced from the first one that does not.
+   * Runs the follower's consistency check (§3.5), and appends the entries if it passes. The log is truncated
+   * only at the first conflicting entry, so a delayed request never removes matching entries.
    */
   place(previous: LogPosition, entries: readonly Entry<Command>[]): Placement<Command> {
     const end = previous.index + entries.length;
-    // Committed entries match by leader completeness, also where they were deleted here.
+    // Leader completeness guarantees that committed entries match, even those that we have compacted.
     let agreed = previous.index;
     if (previous.index < this.#commit) {
       const witness = entries[this.#commit - previous.index - 1];
@@ -165,7 +173,10 @@ export class RaftLog<Command> {
     return { type: "matched", through, added };
   }
 
-  /** Replaces the whole log by a snapshot, also entries after its end: they conflict with it. */
+  /**
+   * Replaces the entire log with a snapshot. Entries after the snapshot are dropped too, because they
+   * conflict with it.
+   */
   install(last: LogPosition & { readonly time: Millis }): void {
     const { term, index, time } = last;
     if (index <= this.#commit) {
@@ -181,12 +192,12 @@ export class RaftLog<Command> {
     this.#snapshot = { last: this.#last, written: false };
   }
 
-  /** Entries from `start` on, at least one and no more than `maxBytes`. */
+  /** Reads up to `maxBytes` of entries starting at `start`, but always at least one. */
   read(start: LogIndex, maxBytes: number): Run<Command> {
     return this.#read(start, this.#last.index + 1, maxBytes);
   }
 
-  /** True if the commit index increased. */
+  /** Advances the commit index. Returns true if it changed. */
   commitTo(index: LogIndex): boolean {
     if (index <= this.#commit) return false;
     if (index > this.#last.index) {
@@ -196,7 +207,9 @@ export class RaftLog<Command> {
     return true;
   }
 
-  /** Entries that were not handed out to be written yet. They become part of batch `sequence`. */
+  /**
+   * Returns the entries that the host hasn't been asked to persist yet, and assigns them to batch `sequence`.
+   */
   takeUnwritten(sequence: number): readonly Entry<Command>[] {
     if (this.#snapshot !== undefined) this.#snapshot.sequence ??= sequence;
     if (this.#handedOut === this.#last.index) return [];
@@ -214,7 +227,7 @@ export class RaftLog<Command> {
     return entries;
   }
 
-  /** All batches up to `sequence` are durable: their entries are read from storage from now on. */
+  /** Marks all batches up to `sequence` as durable, and drops their entries from memory. */
   written(sequence: number): void {
     const { sequence: batch = Number.POSITIVE_INFINITY } = this.#snapshot ?? {};
     if (this.#snapshot !== undefined && batch <= sequence) this.#snapshot.written = true;
@@ -229,8 +242,9 @@ export class RaftLog<Command> {
   }
 
   /**
-   * A batch that is being written no longer makes the deleted entries durable, not even if the same entries
-   * are appended again: the batch that deletes them is written after it.
+   * Deletes the entries at and after `index`. A write that is already in flight no longer counts as making
+   * them durable, even if the same entries are appended again, because the truncation reaches storage after
+   * that write.
    */
   #truncateFrom(index: LogIndex): void {
     for (const batch of this.#writing) batch.through = Math.min(batch.through, index - 1);

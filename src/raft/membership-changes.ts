@@ -1,7 +1,9 @@
 /**
- * Membership changes (§4): one at a time, each in force as soon as it is in the log, and none before the
- * leader has committed an entry of its own term. Without that last rule, which the dissertation lacks, two
- * leaders in a row could append changes whose majorities do not overlap.
+ * Implements membership changes (§4). Only one change can be in progress at a time, and it takes effect as
+ * soon as it is appended.
+ *
+ * A leader must also commit an entry in its own term before making a change. The dissertation omits this
+ * rule, but without it, two successive leaders could append changes whose quorums don't overlap.
  */
 import type { Configuration, Membership, ReplicaId, StableConfiguration } from "./messages.ts";
 import { isVoter } from "./quorum.ts";
@@ -30,8 +32,9 @@ export function proposeMembership<Command>(
 }
 
 /**
- * Called when the commit index may have moved. The leader that commits a joint configuration appends the
- * stable one, also if an earlier leader proposed it. A leader that is no longer a voter steps down.
+ * Finishes a membership change once it is committed. Call it whenever the commit index may have advanced.
+ * After committing a joint configuration, the leader appends the stable one, even if an earlier leader
+ * started the change. A leader that is no longer a voter steps down.
  */
 export function completeMembershipChange<Command>(state: ReplicaState<Command>): void {
   const { configuration, configurations, id, log, role } = state;
@@ -41,7 +44,7 @@ export function completeMembershipChange<Command>(state: ReplicaState<Command>):
   else if (!isVoter(configuration, id)) state.becomeFollower(state.term, undefined);
 }
 
-/** Why `changes` cannot be made together; `undefined` if they can. */
+/** Validates a set of changes. Returns an error message, or undefined if they are valid. */
 function objectionTo(current: Membership, changes: readonly MembershipChange[]): string | undefined {
   if (changes.length === 0) return "no change is named";
   const seen = new Set<ReplicaId>();
@@ -69,8 +72,8 @@ function changed({ voters, learners }: Membership, changes: readonly MembershipC
 }
 
 /**
- * If at most one vote is gained or lost, the old and the new majorities overlap (§4.1). Otherwise both
- * must agree while the change is in progress (§4.3).
+ * Returns the next configuration on the way to `to`. If at most one voter is added or removed, the old and
+ * new quorums overlap, so we can switch directly (§4.1). Otherwise we need joint consensus (§4.3).
  */
 function configurationTowards({ voters, learners }: Membership, to: Membership): Configuration {
   const gained = to.voters.filter((voter) => !voters.includes(voter));

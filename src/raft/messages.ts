@@ -1,9 +1,9 @@
 /**
- * What replicas send to each other, and the terms in which they do: identifiers, memberships, log
- * entries, snapshots. Plain data, so that a host can encode and store it as it is.
+ * The messages that replicas exchange, and the types that they contain: IDs, configurations, log entries and
+ * snapshot descriptors. They are all plain data, so the host can serialize and store them directly.
  *
- * Section numbers (§) in this folder are those of Ongaro's dissertation, "Consensus: Bridging Theory
- * and Practice" (2014).
+ * Section numbers (§) in this directory refer to Ongaro's dissertation, "Consensus: Bridging Theory and
+ * Practice" (2014).
  */
 
 /**
@@ -12,7 +12,7 @@
  */
 export type ReplicaId = string;
 
-/** Election terms. `0` is before the first election. */
+/** An election term. The term is `0` before the first election. */
 export type Term = number;
 
 /** Position in the log. The first entry has index `1`. */
@@ -21,7 +21,9 @@ export type LogIndex = number;
 /** A duration or an instant in milliseconds, on the host's clock. */
 export type Millis = number;
 
-/** Numbers the rounds of messages by which a leader confirms that it still leads its term (§6.4). */
+/**
+ * The sequence number of a round of messages in which the leader confirms that it is still the leader (§6.4).
+ */
 export type Round = number;
 
 /** Identifies an entry: no two different entries have the same term and index. */
@@ -30,7 +32,7 @@ export interface LogPosition {
   readonly index: LogIndex;
 }
 
-/** The two lists are disjoint, and `voters` is not empty. */
+/** The members of a group. The two lists are disjoint, and `voters` is never empty. */
 export interface Membership {
   readonly voters: readonly ReplicaId[];
   /** Learners receive the log but have no vote. */
@@ -61,7 +63,7 @@ interface EntryHeader extends LogPosition {
   readonly time: Millis;
 }
 
-/** An application command. The core never looks inside it; it asks only for its size. */
+/** An application command. The core treats it as opaque, and only needs its size. */
 interface CommandEntry<Command> extends EntryHeader {
   readonly type: "command";
   readonly command: Command;
@@ -80,27 +82,32 @@ interface ConfigurationEntry extends EntryHeader {
  */
 interface BarrierEntry extends EntryHeader {
   readonly type: "barrier";
-  /** Who leads the term. Only the first entry of a term has it, and not in older releases. */
+  /** The term's leader. Set only on the first entry of a term, and omitted by older releases. */
   readonly leader?: ReplicaId;
 }
 
-/** Immutable: messages, batches and the log share the same object, so a host can cache its encoding. */
+/**
+ * A log entry. Entries are immutable, and messages, batches and the log all share the same object, so the
+ * host can cache its encoding.
+ */
 export type Entry<Command> = CommandEntry<Command> | ConfigurationEntry | BarrierEntry;
 
-/** Describes an image of the state machine. The image itself is made, sent and checked by the hosts. */
+/**
+ * A snapshot's metadata. The host is responsible for creating, transferring and verifying the data itself.
+ */
 export interface SnapshotDescriptor {
-  /** The last entry that the image includes. */
+  /** The last entry that the snapshot includes. */
   readonly last: LogPosition & { readonly time: Millis };
   /** The configuration in force at that entry, which may be older than the current one. */
   readonly configuration: Configuration;
-  /** The host's own name for the image. */
+  /** An opaque identifier that the host chooses for the snapshot. */
   readonly handle: string;
 }
 
 /**
- * Messages are one-way: a response is a message of its own, and the core does not depend on how it
- * travels. Any message may be lost, repeated, delayed or reordered; none may be altered. `term` is the
- * sender's term; a receiver in an older term adopts it.
+ * The fields common to all messages. Messages are one-way: a response is a separate message, and the core
+ * doesn't care how it is delivered. Any message may be lost, duplicated, delayed or reordered, but never
+ * altered. `term` is the sender's term, which the receiver adopts if its own is older.
  */
 interface Envelope {
   readonly from: ReplicaId;
@@ -114,7 +121,10 @@ export interface PreVoteRequest extends Envelope {
   readonly lastLog: LogPosition;
 }
 
-/** If granted, `term` is the one asked about; if refused, it is the responder's own. */
+/**
+ * The response to a pre-vote request. `term` is the requested term if the pre-vote is granted, and the
+ * responder's own term otherwise.
+ */
 export interface PreVoteResponse extends Envelope {
   readonly type: "pre-vote-response";
   readonly granted: boolean;
@@ -132,7 +142,10 @@ export interface VoteResponse extends Envelope {
   readonly granted: boolean;
 }
 
-/** Entries that follow `previous` directly. Without entries it asks whether the logs match at `previous`. */
+/**
+ * Replicates the entries that immediately follow `previous`. An empty request just checks whether the logs
+ * match at `previous`.
+ */
 export interface AppendRequest<Command> extends Envelope {
   readonly type: "append-request";
   readonly previous: LogPosition;
@@ -144,7 +157,9 @@ export interface AppendRequest<Command> extends Envelope {
 export interface AppendResponse extends Envelope {
   readonly type: "append-response";
   readonly outcome: AppendOutcome;
-  /** The request's round; after a snapshot the newest round that the follower has received. */
+  /**
+   * The round of the request. In response to a snapshot, this is the latest round that the follower has seen.
+   */
   readonly round: Round;
 }
 
@@ -152,13 +167,16 @@ export type AppendOutcome =
   /** The follower's log matches the leader's up to and including `through`, durably. */
   | { readonly type: "matched"; readonly through: LogIndex }
   /**
-   * The follower has no entry equal to `previous`, whose index is `at`. `hint` is the last position in
-   * the follower's log up to `at` whose term is not newer than that of `previous`: the logs cannot
-   * match after it. With it the leader skips whole terms instead of one entry per round trip.
+   * The follower's log doesn't contain `previous`, whose index is `at`. `hint` is the last position at which
+   * the logs could still match: the follower's last entry up to `at` whose term is no newer than that of
+   * `previous`. It lets the leader skip entire terms instead of one entry per round trip.
    */
   | { readonly type: "conflict"; readonly at: LogIndex; readonly hint: LogPosition };
 
-/** `commit` never exceeds what the follower is known to hold. */
+/**
+ * The leader's periodic message to a follower. `commit` is capped at the last index that the follower is
+ * known to have.
+ */
 export interface Heartbeat extends Envelope {
   readonly type: "heartbeat";
   readonly commit: LogIndex;
@@ -170,15 +188,18 @@ export interface Heartbeat extends Envelope {
 export interface HeartbeatResponse extends Envelope {
   readonly type: "heartbeat-response";
   readonly round: Round;
-  /** The follower has stopped its timers: it holds the same log, and all of it is committed. */
+  /**
+   * Whether the follower has gone idle, which it does only if its log matches the leader's and is fully
+   * committed.
+   */
   readonly quiesced: boolean;
 }
 
 /**
- * Offers a snapshot to a follower that needs entries which the leader no longer has. The sending host
- * transfers the image; the receiving host passes this message to its core once it holds the image
- * durably. An offer of an older term is accepted too, because an image holds only committed entries.
- * Answered by `append-response`.
+ * Offers a snapshot to a follower that needs entries which the leader has compacted. The hosts transfer the
+ * data, and the receiving host passes this message to its core once the data is durable. Offers from older
+ * terms are accepted too, because a snapshot contains only committed entries. The follower replies with
+ * `append-response`.
  */
 export interface SnapshotOffer extends Envelope {
   readonly type: "snapshot-offer";
@@ -186,7 +207,7 @@ export interface SnapshotOffer extends Envelope {
   readonly round: Round;
 }
 
-/** Sent by a leader to its successor, which campaigns at once (§3.10). */
+/** Tells the leader's chosen successor to campaign immediately (§3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: "timeout-now";
   /** The leader's last entry. The successor ignores the message unless it holds this entry durably. */

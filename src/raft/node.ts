@@ -1,4 +1,4 @@
-/** One replica: passes each input to the part that handles it. */
+/** Implements the `Raft` interface by dispatching each input to the module that handles it. */
 import {
   campaign,
   countVote,
@@ -42,7 +42,7 @@ import {
 import { ReplicaState } from "./replica-state.ts";
 import { checkOptions } from "./restore.ts";
 
-/** Throws if an option is out of range or the restored state contradicts itself. */
+/** Creates a Raft node. Throws if an option is out of range or the restored state is inconsistent. */
 export function createRaft<Command>(options: RaftOptions<Command>): Raft<Command> {
   checkOptions(options);
   return new Node(options);
@@ -136,7 +136,7 @@ class Node<Command> implements Raft<Command> {
     }
   }
 
-  /** Returns the state for a request. Every request ends quiescence. */
+  /** Wakes the node if it is idle, and returns its state. Every request starts with this. */
   #wake(): ReplicaState<Command> {
     this.#state.wake();
     return this.#state;
@@ -177,7 +177,7 @@ class Node<Command> implements Raft<Command> {
   proposeBarrier(): Appended | Refused {
     const state = this.#wake();
     if (state.role.type !== "leader") return refused(state.notLeader);
-    // Uncommitted entries are no reason to refuse, because the barrier commits them too.
+    // Allow a barrier even if earlier entries are uncommitted, because committing it commits them too.
     const refusal = state.role.leadership.changeRefusal(state.now);
     if (refusal?.type === "transferring" || refusal?.type === "no-quorum") return refused(refusal);
     const { term, entryTime: time, log } = state;
@@ -312,7 +312,10 @@ type ViewedState = Pick<
   "id" | "term" | "vote" | "leader" | "configuration" | "quiesced"
 > & { readonly log: Pick<ReplicaState<unknown>["log"], "last" | "commit"> };
 
-/** Hosts ask for the status several times for each message. An object literal with optional fields would cost 40 times as much. */
+/**
+ * The base of the `Status` objects. They are classes for speed: the host reads the status several times per
+ * message, and an object literal with optional fields would be 40 times slower to build.
+ */
 class StatusView {
   readonly id: ReplicaId;
   readonly term: Term;

@@ -1,13 +1,15 @@
-/** Collects what the host has to write, send and answer, and hands it out in numbered batches. */
+/**
+ * Collects the pending writes, messages and read results, and passes them to the host in numbered batches.
+ */
 import type { RaftLog } from "./log.ts";
 import type { Message, SnapshotDescriptor } from "./messages.ts";
 import type { HardState, Persist, ReadResult, Ready } from "./raft.ts";
 
 export class Outbox<Command> {
   #sequence = 0;
-  /** The newest hard state handed out. */
+  /** The latest hard state that was passed to the host. */
   #handedOut: HardState;
-  /** Hard states handed out but not reported durable. */
+  /** The hard states that the host is still persisting. */
   #writing: { readonly sequence: number; readonly hardState: HardState }[] = [];
   #snapshot: SnapshotDescriptor | undefined;
   #sendNow: Message<Command>[] = [];
@@ -23,7 +25,7 @@ export class Outbox<Command> {
     this.#sendNow.push(message);
   }
 
-  /** Queues a message that must still be true after a crash. */
+  /** Queues a message that may only be sent once the current state is durable. */
   sendAfterPersist(message: Message<Command>): void {
     this.#sendAfterPersist.push(message);
   }
@@ -59,7 +61,7 @@ export class Outbox<Command> {
     return ready;
   }
 
-  /** All batches up to `sequence` are durable. Returns the newest hard state that became durable with them. */
+  /** Marks all batches up to `sequence` as durable. Returns the latest hard state among them, if any. */
   persisted(sequence: number): HardState | undefined {
     if (sequence > this.#sequence) {
       throw new Error(`batch ${sequence} cannot be durable: ${this.#sequence} were taken`);

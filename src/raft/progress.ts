@@ -15,12 +15,12 @@ interface InFlight {
 }
 
 export class PeerProgress {
-  /** The peer's durable log matches up to here. Never decreases. */
+  /** The highest index that the peer is known to have persisted. Never decreases. */
   matched: LogIndex = 0;
-  /** First entry of the next append. */
+  /** The index of the next entry to send. */
   next: LogIndex;
 
-  /** When the last response arrived; at first, when the leader was elected. */
+  /** When the peer last responded. Initialized to the time of the leader's election. */
   respondedAt: Millis;
   /** When the last message was sent. */
   contactedAt: Millis;
@@ -31,11 +31,13 @@ export class PeerProgress {
   quiescedRound: Round = 0;
   /** The highest commit index sent to the peer. */
   commitSent: LogIndex = 0;
-  /** When a heartbeat must tell the peer the commit index, unless an append does so before. */
+  /**
+   * The deadline for sending the peer the new commit index in a heartbeat, unless an append carries it first.
+   */
   commitNoticeDueAt: Millis | undefined;
-  /** Reads at the peer wait until it has applied this entry. */
+  /** The index that the peer must apply before it can serve its pending reads. */
   readsWaitFor: LogIndex = 0;
-  /** When entries that wait for others must be sent. */
+  /** The deadline for sending entries that are being held back for batching. */
   entriesDueAt: Millis | undefined;
 
   readonly #timing: Timing;
@@ -61,48 +63,51 @@ export class PeerProgress {
     return this.#inFlight.length < limits.inFlightMessages && this.#inFlightBytes < limits.inFlightBytes;
   }
 
-  /** Whether an empty append must ask if the appends in flight have arrived. */
+  /** Whether in-flight appends may have been lost, in which case the leader checks with an empty append. */
   get mayHaveLost(): boolean {
     return this.#mayHaveLost;
   }
 
   /**
-   * Whether a probe is needed even if there are no entries to send: after a snapshot whose
-   * acknowledgement was lost, no other message would find out that the peer has it.
+   * Whether the peer needs a probe even if there are no entries to send. If a snapshot's acknowledgment is
+   * lost, this is the only way to learn that the peer has installed it.
    */
   get isUnverified(): boolean {
     return this.#type === "probe" && this.matched < this.next - 1;
   }
 
-  /** A read at the peer waits for the entry at `index`. `known` is the commit index that the peer knows. */
+  /**
+   * Records that a read on the peer is waiting for the entry at `index`. `known` is the peer's commit index.
+   */
   readStarted(index: LogIndex, known: LogIndex): void {
     this.readsWaitFor = index;
-    // Heartbeats may have been lost, or the peer was restarted.
+    // The peer may not have the commit index that we sent, if heartbeats were lost or it restarted.
     this.commitSent = Math.min(this.commitSent, known);
   }
 
-  /** Whether reads at the peer wait for a commit index that was not sent. */
+  /** Whether reads on the peer are waiting for a commit index that we haven't sent yet. */
   get hasWaitingReads(): boolean {
     return this.readsWaitFor > this.commitSent;
   }
 
-  /** Whether the peer receives a stream of entries, and no append has been unacknowledged for `peerTimeout`. */
+  /** Whether the peer is in the `replicate` state and is acknowledging appends within `peerTimeout`. */
   isResponsive(now: Millis, peerTimeout: Millis): boolean {
     const [oldest] = this.#inFlight;
     return this.#type === "replicate" && (oldest === undefined || now < oldest.sentAt + peerTimeout);
   }
 
   /**
-   * Whether everything up to `commit` was sent, and no append has been unacknowledged for `peerTimeout`.
-   * Unlike a maximum number of missing entries, this adapts to the load and to the link. A peer that was
-   * unreachable is in the state `probe` until there is a new entry, although it may have all others.
+   * Whether the peer has caught up, meaning that it has been sent everything up to `commit` and is
+   * acknowledging appends within `peerTimeout`. Unlike a fixed limit on missing entries, this adapts to the
+   * load and the network. A peer in the `probe` state can also qualify, because after being unreachable it
+   * stays in that state until there is a new entry.
    */
   keepsUp(commit: LogIndex, now: Millis, peerTimeout: Millis): boolean {
     if (this.#type === "probe") return this.matched >= commit && now < this.respondedAt + peerTimeout;
     return (this.next > commit || this.entriesDueAt !== undefined) && this.isResponsive(now, peerTimeout);
   }
 
-  /** An append whose last entry is `last` was sent. */
+  /** Records that we sent an append ending at index `last`. */
   appendSent(last: LogIndex, bytes: number, now: Millis): void {
     if (this.#type === "probe") {
       this.#probedAt = now;
@@ -122,8 +127,9 @@ export class PeerProgress {
   }
 
   /**
-   * The probe counts as sent: the next message waits until the peer responds. Its append response says
-   * how far the log matches now, a heartbeat response only that it can be probed again.
+   * Returns to the `probe` state after a snapshot transfer. We act as if a probe were already in flight, so
+   * that the next append waits for the peer to respond. An append response tells us how far its log matches,
+   * and a heartbeat response allows another probe.
    */
   snapshotReported(result: "delivered" | "failed", now: Millis): void {
     if (this.#type !== "snapshot") return;
@@ -131,7 +137,10 @@ export class PeerProgress {
     this.#probedAt = now;
   }
 
-  /** The peer's log matches up to `through`. `readable`: this leader's log has the entries after it. */
+  /**
+   * Records that the peer's log matches ours up to `through`. `readable` is false if we have compacted the
+   * entries that follow.
+   */
   onMatched(through: LogIndex, readable: boolean): void {
     if (through < this.matched) return;
     this.matched = through;
@@ -147,8 +156,9 @@ export class PeerProgress {
   }
 
   /**
-   * The peer has a different entry, or none, at `at`. `agreeing` is the last index at which the logs may
-   * still match. Ignored if it responds to an append that is no longer current.
+   * Handles an append that the peer rejected because its entry at index `at` is different or missing.
+   * `agreeing` is the last index at which the logs may still match. Rejections of outdated appends are
+   * ignored.
    */
   onConflict(at: LogIndex, agreeing: LogIndex): void {
     if (this.#type === "snapshot") return;
@@ -158,9 +168,9 @@ export class PeerProgress {
   }
 
   /**
-   * Appends that were sent more than a heartbeat interval before this response may be lost: a probe is
-   * repeated, and a stream asks with an empty append. Without this, a full window whose appends were all
-   * lost would never empty. A snapshot offer has a time limit of its own.
+   * Uses a heartbeat response to detect lost appends. If an append has been outstanding for more than a
+   * heartbeat interval, we resend the probe, or send an empty append in the `replicate` state. Otherwise,
+   * losing a full window of appends would block replication forever. Snapshot offers have a separate timeout.
    */
   onHeartbeatResponse(now: Millis): void {
     const { heartbeatInterval, snapshotTimeout } = this.#timing;
@@ -176,13 +186,19 @@ export class PeerProgress {
     this.#mayHaveLost = this.#type === "replicate";
   }
 
-  /** The group was quiescent: the peer had no reason to respond, and is sent a heartbeat at once. */
+  /**
+   * Resets the timers after the group was idle. The peer had no reason to respond during that time, and is
+   * now due a heartbeat.
+   */
   wake(now: Millis): void {
     this.respondedAt = now;
     this.contactedAt = now - this.#timing.heartbeatInterval;
   }
 
-  /** A message to the peer was not delivered. An outstanding probe stays outstanding, or it would be repeated in a loop. */
+  /**
+   * Handles a message that couldn't be delivered. An outstanding probe stays outstanding, because otherwise
+   * we would resend it in a tight loop.
+   */
   onUnreachable(): void {
     if (this.#type === "replicate") this.#probeFrom(this.matched + 1);
   }
@@ -225,7 +241,10 @@ export class ProgressTracker {
     return current;
   }
 
-  /** The configuration changed. For new members, the first append starts at `next`. */
+  /**
+   * Adds and removes peers to match the current configuration. Replication to a new peer starts at index
+   * `next`.
+   */
   update(next: LogIndex, now: Millis): void {
     const members = replicasOf(this.#configuration).filter((member) => member !== this.#id);
     for (const peer of this.peers.keys()) {
@@ -244,7 +263,10 @@ export class ProgressTracker {
     return isVoter(this.#configuration, peer);
   }
 
-  /** The largest value that a majority has reached. `own` is the leader's, which counts if it is a voter. */
+  /**
+   * Returns the highest value that a quorum has reached. `own` is the leader's value, which counts only if
+   * the leader is a voter.
+   */
   quorumReached(own: number, reachedBy: (peer: PeerProgress) => number): number {
     return quorumReached(this.#configuration, (voter) => {
       if (voter === this.#id) return own;

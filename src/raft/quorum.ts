@@ -1,16 +1,19 @@
-/** Majorities of a configuration: of one membership, or of both memberships of a joint one (§4.3). Learners never count. */
+/**
+ * Quorum calculations. A stable configuration needs a majority of its voters, and a joint configuration needs
+ * majorities of both the old and new voters (§4.3). Learners never count.
+ */
 import type { Configuration, Membership, ReplicaId } from "./messages.ts";
 
 function membershipsOf(configuration: Configuration): readonly Membership[] {
   return configuration.type === "stable" ? [configuration] : [configuration.from, configuration.to];
 }
 
-/** All voters, each once, in the order of the configuration. */
+/** Returns the distinct voters, in the order in which the configuration lists them. */
 export function votersOf(configuration: Configuration): readonly ReplicaId[] {
   return [...new Set(membershipsOf(configuration).flatMap((membership) => membership.voters))];
 }
 
-/** All voters and learners, each once. */
+/** Returns all voters and learners, without duplicates. */
 export function replicasOf(configuration: Configuration): readonly ReplicaId[] {
   const learners = membershipsOf(configuration).flatMap((membership) => membership.learners);
   return [...new Set([...votersOf(configuration), ...learners])];
@@ -33,7 +36,10 @@ export function isQuorum(configuration: Configuration, agrees: (id: ReplicaId) =
   );
 }
 
-/** The largest value that a quorum has reached, for example the commit index, given matched indexes. */
+/**
+ * Returns the highest value that a quorum has reached. For example, given each voter's match index, this is
+ * the commit index.
+ */
 export function quorumReached(configuration: Configuration, reachedBy: (id: ReplicaId) => number): number {
   let reached = Number.POSITIVE_INFINITY;
   for (const { voters } of membershipsOf(configuration)) {

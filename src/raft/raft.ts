@@ -35,90 +35,103 @@ import type {
 
 export interface Raft<Command> {
   /**
-   * Set the clock to `now` and do what is due. Call it at {@link wakeAt} and before every other input.
+   * Advances the clock to `now` and handles any expired timeouts. Call it at {@link wakeAt} and before every
+   * other input.
    *
-   * @param time for new entries, if it is not `now`. No timeout depends on it
+   * @param time The timestamp for new entries, which defaults to `now`. It doesn't affect timeouts.
    */
   tick(now: Millis, time?: Millis): void;
 
   /**
-   * Handle a message from another replica. Never throws for a message that a replica could have sent.
-   * Impossible ones (a second leader in a term, entries that contradict committed ones) are dropped.
+   * Handles a message from another replica. Never throws for a message that a correct replica could have
+   * sent. Impossible messages are dropped, such as one from a second leader in the same term, or one that
+   * contradicts committed entries.
    */
   step(message: Message<Command>): void;
 
   /**
-   * Append commands to the leader's log, all or none. The position returned is that of the last one;
-   * the others are directly before it, in order.
+   * Atomically appends commands to the leader's log, at consecutive indexes. Returns the position of the last
+   * one.
    */
   propose(...commands: readonly Command[]): Appended | Refused;
 
   /**
-   * Change the membership, one change at a time. A change of one vote takes one entry, a change of more
-   * votes goes through a joint configuration.
+   * Proposes a membership change. Only one can be in progress at a time. Adding or removing a single voter
+   * takes one entry, and larger changes use joint consensus.
    */
   proposeMembership(changes: readonly MembershipChange[]): Appended | Refused;
 
-  /** Append a no-op entry. A replica that acknowledges it was running, and able to write, after this call. */
+  /**
+   * Appends a no-op entry. By acknowledging it, a replica proves that it was running and able to write after
+   * this call.
+   */
   proposeBarrier(): Appended | Refused;
 
   /**
-   * Ask for an index at which a read is linearizable. The answer is in {@link Ready.reads}.
+   * Requests an index at which a read is linearizable. The result is delivered in {@link Ready.reads}.
    *
-   * @param requester if another replica asks for it
+   * @param requester The replica that will serve the read, if it isn't the leader.
    */
   readIndex(id: ReadId, requester?: Requester): Started | Refused;
 
   /**
-   * Hand leadership to `successor` once it holds the whole log. Proposals are refused meanwhile. This
-   * replica goes on leading if the successor has not taken over within `timing.leaderStickiness`.
+   * Transfers leadership to `successor` once it has the entire log. Proposals are rejected in the meantime.
+   * If the successor doesn't take over within `timing.leaderStickiness`, this replica remains the leader.
    */
   transferLeadership(successor: ReplicaId): Started | Refused;
 
-  /** Start an election now. Has no effect on a leader or a learner. */
+  /** Starts an election immediately. Has no effect on a leader or a learner. */
   campaign(): void;
 
-  /** Wake a quiescent group, or keep it awake for another `timing.quiesceAfter`, though nothing is proposed or read. */
+  /**
+   * Wakes an idle group, or keeps it awake for another `timing.quiesceAfter`, without proposing or reading
+   * anything.
+   */
   stayAwake(): void;
 
   /**
-   * The leader of `term` certainly leads no longer, for example because its process has ended. This replica then does not wait for
-   * its election timeout. A mistake has no effect unless a majority makes it, if `preVote` is set.
+   * Reports that the leader of `term` is definitely gone, for example because its process has exited. This
+   * replica then campaigns without waiting for its election timeout. With `preVote`, a false report is
+   * harmless unless a quorum makes the same mistake.
    */
   reportLeaderGone(term: Term): void;
 
   /**
-   * Writes or messages are slow: from now on `timing.leaderStickiness` and the election timeouts are longer by `slack`, also
-   * those that are running. It may be called before {@link tick}. Only progress depends on it, safety does not.
+   * Extends `timing.leaderStickiness` and the election timeouts by `slack`, including timeouts that are
+   * already running. Use it when storage or the network is slow. It may be called before {@link tick}, and
+   * affects only liveness, never safety.
    */
   extendTimeouts(slack: Millis): void;
 
-  /** A message to `peer` could not be delivered. */
+  /** Reports that a message to `peer` couldn't be delivered. */
   reportUnreachable(peer: ReplicaId): void;
 
   /**
-   * How the transfer of an offered snapshot ended. Must be called for every offer, or that peer receives
-   * nothing more until `timing.snapshotTimeout`. After a failure the snapshot is offered again as soon as
-   * the peer responds.
+   * Reports the result of a snapshot transfer. Call it for every offer, or replication to that peer stays
+   * paused until `timing.snapshotTimeout`. After a failure, the snapshot is offered again as soon as the peer
+   * responds.
    */
   reportSnapshot(peer: ReplicaId, result: "delivered" | "failed"): void;
 
   /**
-   * The descriptor for an image of the state machine at `at`, which must not exceed the entries handed
-   * out and not precede the newest snapshot.
+   * Builds the descriptor for a snapshot at index `at`, which must be between the latest snapshot and the
+   * last entry delivered in `Ready.committed`.
    */
   describeSnapshot(at: LogIndex, handle: string): SnapshotDescriptor;
 
-  /** An image is durable and may be offered to followers. The host may now delete log entries up to its end. */
+  /**
+   * Reports that a snapshot is durable and can be offered to followers. The host may then delete the log
+   * entries that it covers.
+   */
   snapshotTaken(snapshot: SnapshotDescriptor): void;
 
   /**
-   * The next batch of work, or `undefined` if there is none. What a leader sends is decided here, so that
-   * everything passed in before the call shares one append per follower.
+   * Returns the next batch of work, or undefined if there is none. The leader generates its messages here, so
+   * all inputs since the previous call share one append per follower.
    */
   takeReady(): Ready<Command> | undefined;
 
-  /** Report finished work. Repeating a report has no effect. */
+  /** Reports which work the host has finished. Calls are idempotent. */
   advance(done: Advance): void;
 
   /** When {@link tick} must be called next; `undefined` while nothing is scheduled. */
@@ -127,7 +140,9 @@ export interface Raft<Command> {
   /** The time that an entry would get if it were appended now. Never earlier than that of the last entry. */
   readonly entryTime: Millis;
 
-  /** Reading the status is cheap: it costs no more than the size of the membership. */
+  /**
+   * The replica's current status. It is cheap to read, with a cost at most linear in the number of members.
+   */
   readonly status: Status;
 }
 
@@ -142,7 +157,10 @@ export interface RaftOptions<Command> {
   readonly random: () => number;
   /** Size of a command in bytes. Called several times per command, so it must be cheap. */
   readonly sizeOf: (command: Command) => number;
-  /** Ask for votes only after a majority said that it would grant them (§9.6). */
+  /**
+   * Enables pre-vote, in which a replica starts an election only once a quorum has indicated that it would
+   * win (§9.6).
+   */
   readonly preVote: boolean;
   /**
    * Voters ignore elections while they hear from a leader, and a leader that does not hear from a
@@ -150,69 +168,74 @@ export interface RaftOptions<Command> {
    */
   readonly checkQuorum: boolean;
   /**
-   * Whether this follower gets new entries up to `timing.commitNoticeAfter` later, together with the commit index, if the others
-   * suffice for a majority. It saves messages, and the commit does not compete with it for a shared processor. By default no
-   * follower waits.
+   * Whether to delay this follower's entries by up to `timing.commitNoticeAfter` when the other replicas
+   * already form a quorum. It then receives them together with the commit index. This saves messages, and
+   * keeps the follower from slowing down the commit if the replicas share a CPU. By default, no follower is
+   * delayed.
    */
   readonly mayLag?: (peer: ReplicaId) => boolean;
   /**
-   * Whether the host is still transferring large appends to this follower. The follower then gets only heartbeats, because further
-   * appends would overtake or repeat those. The host must end this state in bounded time. By default no link is congested.
+   * Whether the host is still transferring large appends to this follower. If so, the leader sends it only
+   * heartbeats, because further appends would overtake or duplicate those in flight. The host must not report
+   * congestion indefinitely. By default, no link is congested.
    */
   readonly isCongested?: (peer: ReplicaId) => boolean;
   /**
-   * Start without timers, until the first message or request. For a host that unloads idle replicas and
-   * creates the core again when an event arrives.
+   * Starts the replica idle, with no timers until the first message or request. This is for hosts that evict
+   * idle replicas from memory and recreate them on demand.
    */
   readonly startQuiesced: boolean;
 }
 
 export interface Timing {
-  /** Longest time without a message from the leader to a follower. */
+  /** The maximum time between two messages from the leader to a follower. */
   readonly heartbeatInterval: Millis;
   /**
-   * How long voters ignore elections after a message from their leader, how long a leader leads without
-   * hearing from a majority, and how long a transfer of leadership may take. The same on every replica.
+   * The timeout for three things: how long voters ignore elections after hearing from their leader, how long
+   * a leader can go without hearing from a quorum, and how long a leadership transfer may take. It must be
+   * the same on every replica.
    */
   readonly leaderStickiness: Millis;
   /**
-   * Range of the election timeout, drawn again for each wait. `min` must not be less than `leaderStickiness`.
-   * Replicas that should rather lead than others get lower values. A candidate's timeout begins when its
-   * own vote is durable. It doubles with each term that passes without a leader, up to eight times its length.
+   * The range from which each election timeout is chosen at random. `min` must be at least
+   * `leaderStickiness`. Give preferred leaders lower values. A candidate's timeout starts once its own vote
+   * is durable, and doubles with each leaderless term, up to eight times its base value.
    */
   readonly electionTimeout: readonly [min: Millis, max: Millis];
-  /** The group quiesces after this time without requests. Never, if absent. */
+  /** How long the group waits without requests before going idle. By default, it never does. */
   readonly quiesceAfter?: Millis;
   /**
-   * How long a leader waits for an append that can carry a new commit index, before it sends a heartbeat
-   * for it, and for more entries before it sends them to a follower that may lag. Not at all, if absent.
+   * How long the leader waits to piggyback a new commit index on an append before sending it in a heartbeat.
+   * This is also how long it batches entries for a follower that may lag. By default, it doesn't wait.
    */
   readonly commitNoticeAfter?: Millis;
-  /** A snapshot offer without a report is given up after this time. Never, if absent. */
+  /**
+   * How long to wait for `reportSnapshot` before abandoning a snapshot offer. By default, there is no limit.
+   */
   readonly snapshotTimeout?: Millis;
 }
 
 export interface Limits {
-  /** Largest command. */
+  /** The maximum size of one command. */
   readonly entryBytes: number;
-  /** Entries in one append. A single entry may exceed it. */
+  /** The maximum size of the entries in one append. A single entry may exceed it. */
   readonly messageBytes: number;
-  /** Unacknowledged appends to one follower. */
+  /** The maximum number of unacknowledged appends per follower. */
   readonly inFlightMessages: number;
   readonly inFlightBytes: number;
-  /** Uncommitted commands beyond which a leader refuses proposals. */
+  /** The maximum total size of uncommitted commands. Beyond this, the leader rejects proposals. */
   readonly uncommittedBytes: number;
-  /** Committed entries in one batch. */
+  /** The maximum size of the committed entries in one `Ready` batch. */
   readonly committedBytes: number;
 }
 
-/** What a replica starts from: empty for a new one, read back from storage for any other. */
+/** A replica's initial state, as read from storage. It is empty for a new replica. */
 export interface RestoredState {
   readonly hardState: HardState;
   /**
-   * The configuration at the snapshot, or the initial one if there is no snapshot; later ones are read
-   * from the log. A replica that is to be added to a group has none, and does not vote or campaign until
-   * it has received one.
+   * The configuration as of the snapshot, or the initial one if there is no snapshot. Later configurations
+   * are read from the log. Omit it for a replica that will join an existing group. Such a replica doesn't
+   * vote or campaign until it receives one.
    */
   readonly configuration?: Configuration;
   /** The newest durable snapshot. */
@@ -221,7 +244,10 @@ export interface RestoredState {
   readonly applied: LogIndex;
 }
 
-/** `term` and `vote` must be durable before messages that depend on them are sent. The rest are hints. */
+/**
+ * The replica's persistent state. `term` and `vote` must be durable before sending any message that depends
+ * on them. The other fields are only hints.
+ */
 export interface HardState {
   readonly term: Term;
   readonly vote?: ReplicaId | undefined;
@@ -235,9 +261,12 @@ export interface LogReader<Command> {
   readonly firstIndex: LogIndex;
   /** Index of the newest entry, or that of the snapshot if there is none. */
   readonly lastIndex: LogIndex;
-  /** Must also be known for `firstIndex - 1`; `undefined` outside of the log. */
+  /**
+   * Returns an entry's term, or undefined if the index is outside the log. It must also work for
+   * `firstIndex - 1`.
+   */
   termAt(index: LogIndex): Term | undefined;
-  /** Entries from `start` up to but excluding `end`; fewer if they exceed `maxBytes`, but at least one. */
+  /** Reads the entries in `[start, end)`. Stops early at `maxBytes`, but always returns at least one. */
   read(start: LogIndex, end: LogIndex, maxBytes: number): readonly Entry<Command>[];
 }
 
@@ -260,14 +289,14 @@ export interface LogReader<Command> {
  * all batches before it are, also if it has nothing to write itself.
  */
 export interface Ready<Command> {
-  /** Counts batches from 1. */
+  /** The batch's sequence number, starting at 1. */
   readonly sequence: number;
   /** Messages that do not depend on this replica's disk. Followers can write while the leader does (§10.2.1). */
   readonly sendNow: readonly Message<Command>[];
   readonly persist?: Persist<Command>;
-  /** Votes, vote requests and acknowledgements: they must still be true after a crash. */
+  /** Votes, vote requests and acknowledgments. These make promises that must survive a crash. */
   readonly sendAfterPersist: readonly Message<Command>[];
-  /** Entries to apply, in order, each once. They follow `persist.snapshot` if there is one. */
+  /** The entries to apply, in order and exactly once. If `persist.snapshot` is set, install it first. */
   readonly committed: readonly Entry<Command>[];
   readonly reads: readonly ReadResult[];
 }
@@ -293,7 +322,7 @@ export interface Advance {
 
 export type MembershipChange =
   | { readonly type: "add-learner"; readonly replica: ReplicaId }
-  /** Give a learner a vote. Refused as `learner-behind` until the learner has caught up. */
+  /** Turns a learner into a voter. Rejected with `learner-behind` until the learner has caught up. */
   | { readonly type: "promote"; readonly replica: ReplicaId }
   /** A leader that removes itself steps down when the change is committed (§4.2.2). */
   | { readonly type: "remove"; readonly replica: ReplicaId };
@@ -304,24 +333,27 @@ export type ReadId = string;
 /** A replica that asks the leader for a read index. */
 export interface Requester {
   readonly replica: ReplicaId;
-  /** The term that it was in at some time after the read had begun. */
+  /** The requester's term, read at some point after the read started. */
   readonly term: Term;
-  /** The commit index that it knows. */
+  /** The requester's commit index. */
   readonly commit: LogIndex;
 }
 
-/** The entry is committed if and only if {@link Ready.committed} contains an entry with exactly this position. */
+/**
+ * The proposal was appended to the log. It is committed if and only if {@link Ready.committed} later contains
+ * an entry at exactly this position.
+ */
 export interface Appended {
   readonly type: "appended";
   readonly position: LogPosition;
 }
 
-/** The result is in later batches or in the status. */
+/** The request was accepted. Its result will appear in a later batch or in the status. */
 export interface Started {
   readonly type: "started";
 }
 
-/** The request had no effect. */
+/** The request was rejected and had no effect. */
 export interface Refused {
   readonly type: "refused";
   readonly refusal: Refusal;
@@ -341,7 +373,7 @@ export type Refusal =
   | { readonly type: "change-in-progress" }
   /** The leader has not committed an entry of its own term yet. */
   | { readonly type: "term-not-established" }
-  /** The replica to be promoted, or to lead, has not caught up. */
+  /** The learner being promoted, or the target of a leadership transfer, hasn't caught up. */
   | { readonly type: "learner-behind"; readonly matched: LogIndex }
   | { readonly type: "invalid-change"; readonly reason: string };
 
@@ -365,9 +397,9 @@ interface StatusBase {
   readonly lastLog: LogPosition;
   readonly commit: LogIndex;
   readonly applied: LogIndex;
-  /** In force, whether or not it is committed. */
+  /** The configuration in effect, which may not be committed yet. */
   readonly configuration?: Configuration;
-  /** True while no timer runs. */
+  /** Whether the replica is idle, with its timers stopped. */
   readonly quiesced: boolean;
 }
 

@@ -21,7 +21,7 @@ export class PendingReads {
     this.#waiting.push(id);
   }
 
-  /** Adds a read that needs no round. */
+  /** Adds a read that is already confirmed and doesn't need a round. */
   addGranted(id: ReadId, index: LogIndex): void {
     this.#granted.push({ type: "granted", id, index });
   }
@@ -34,7 +34,9 @@ export class PendingReads {
     return this.#open === undefined && this.#waiting.length > 0;
   }
 
-  /** Starts a round for the waiting reads. `index` must cover every write that was answered so far. */
+  /**
+   * Starts a confirmation round for the waiting reads. `index` must cover every write acknowledged so far.
+   */
   open(round: Round, index: LogIndex): void {
     this.#open = { ids: this.#waiting, index, round };
     this.#waiting = [];

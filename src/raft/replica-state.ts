@@ -1,7 +1,7 @@
 /**
- * The state of one replica, and the steps by which it changes: term, vote and role; log, commit index and
- * configuration; clock, election timer and quiescence. When they happen is decided in `elections.ts`,
- * `follower.ts`, `membership-changes.ts` and `node.ts`. State that only a leader has is in `leader.ts`.
+ * A replica's state and its transitions, covering the term, vote, role, log, configuration and timers. The
+ * logic that triggers the transitions is in `elections.ts`, `follower.ts`, `membership-changes.ts` and
+ * `node.ts`. Leader-only state is in `leader.ts`.
  */
 import type { ConfigurationHistory } from "./configuration-history.ts";
 import { Leadership } from "./leader.ts";
@@ -27,7 +27,10 @@ export interface Candidacy {
   readonly votes: Map<ReplicaId, boolean>;
 }
 
-/** Learners are followers: whether a replica votes is in the configuration. */
+/**
+ * A replica's role. Learners count as followers here, because it is the configuration that determines who
+ * votes.
+ */
 export type Role<Command> =
   | { readonly type: "follower" }
   | Candidacy
@@ -46,17 +49,20 @@ export class ReplicaState<Command> {
   snapshot: SnapshotDescriptor | undefined;
 
   now: Millis;
-  /** What the host wants entries to be stamped with. */
+  /** The host's timestamp for new entries. */
   #time: Millis = 0;
-  /** `undefined` while the replica does not vote, leads, or is quiescent. */
+  /** When the election timeout expires. Undefined if the replica is a non-voter, the leader or idle. */
   electionDueAt: Millis | undefined;
-  /** By how much the host has extended all timeouts. */
+  /** The extra time that the host has added to all timeouts. */
   slack: Millis = 0;
   /** When this replica last voted for itself. */
   #votedAt: Millis = 0;
-  /** Terms entered since a leader was known. Pre-votes do not count, so a replica that is cut off stays quick. */
+  /**
+   * The number of terms since we last knew a leader, used for election backoff. Pre-votes don't count, so a
+   * partitioned replica doesn't back off.
+   */
   #leaderlessTerms = 0;
-  /** Leader stickiness: until then this replica ignores elections (§4.2.3). */
+  /** The time until which this replica ignores elections, for leader stickiness (§4.2.3). */
   #stickyUntil: Millis = Number.NEGATIVE_INFINITY;
 
   term: Term;
@@ -69,7 +75,7 @@ export class ReplicaState<Command> {
 
   /** The newest round received before the replica became quiescent; `undefined` while it is awake. */
   #quiescedRound: Round | undefined;
-  /** Whether to campaign at once after quiescence instead of waiting for a leader. */
+  /** Whether to campaign immediately after waking, instead of waiting to hear from a leader. */
   #campaignsOnWake: boolean;
   /** The term that this replica led before it was restarted. */
   readonly #ledTerm: Term | undefined;
@@ -85,13 +91,14 @@ export class ReplicaState<Command> {
     this.now = options.now;
     this.term = hardState.term;
     this.vote = hardState.vote;
-    // This replica may have led, but does not lead now.
+    // A restarted leader must be reelected, so don't restore ourselves as the leader.
     this.leader = hardState.leader === options.id ? undefined : hardState.leader;
     this.outbox = new Outbox(this.hardState);
 
     const { startQuiesced } = options;
     const isAlone = this.otherVoters.length === 0;
-    // The other replicas of a quiescent group wait for the leader, which is now restarting.
+    // If we led an idle group before restarting, the others are still waiting for us, so campaign as soon as
+    // we wake.
     const hasLed = hardState.leader === options.id && hardState.vote === options.id;
     this.#ledTerm = hasLed ? hardState.term : undefined;
     this.#campaignsOnWake = this.isVoter && (isAlone || (startQuiesced && hasLed));
@@ -105,8 +112,9 @@ export class ReplicaState<Command> {
   }
 
   /**
-   * Whether this replica needs no pre-votes, because its election cannot disturb a leader: it led the current term itself, so any
-   * other leader since then is in a later term, and the election begins only the next one.
+   * Whether this replica can skip the pre-vote, because it led the current term before restarting. Its
+   * election can't depose anyone: it only advances to the next term, and any newer leader has already reached
+   * that term.
    */
   get mayBeginTerm(): boolean {
     return this.term === this.#ledTerm;
@@ -116,7 +124,7 @@ export class ReplicaState<Command> {
     return { type: "not-leader", ...(this.leader !== undefined && { leader: this.leader }) };
   }
 
-  /** In force, whether or not it is committed. */
+  /** The configuration in effect, which may not be committed yet. */
   get configuration(): Configuration | undefined {
     return this.configurations.current;
   }
@@ -132,27 +140,36 @@ export class ReplicaState<Command> {
 
   // Time
 
-  /** A clock that was set back stands still until it has caught up. */
+  /** Updates the clock. If the host's clock goes backward, ours stands still until it has caught up. */
   setClock(now: Millis, time: Millis): void {
     this.now = Math.max(this.now, now);
     this.#time = time;
   }
 
-  /** The time of the next entry that this replica appends as leader; never less than that of the last one. */
+  /**
+   * The timestamp for the next entry that this replica appends. It is never earlier than the previous
+   * entry's.
+   */
   get entryTime(): Millis {
     return Math.max(Math.floor(this.#time), this.log.lastTime);
   }
 
-  /** Draws a new timeout each time, so that replicas do not time out together again and again (§3.4). */
+  /**
+   * Restarts the election timer with a new random timeout, so that replicas don't keep splitting the vote
+   * (§3.4).
+   */
   resetElectionTimer(): void {
     const [min, max] = this.options.timing.electionTimeout;
-    // Whole milliseconds: some hosts cannot wake up between two of them.
+    // Round down, because some hosts' timers have only millisecond resolution.
     const timeout = min + Math.floor(this.options.random() * (max - min));
     const backoff = 2 ** Math.min(Math.max(0, this.#leaderlessTerms - 1), DOUBLINGS_MAX);
     this.electionDueAt = this.isVoter && !this.quiesced ? this.now + timeout * backoff : undefined;
   }
 
-  /** When to campaign. A candidate whose vote is not durable has asked nobody yet, so its timer stands still. */
+  /**
+   * When to start the next election. A candidate's timer is paused until its own vote is durable, because its
+   * vote requests aren't sent until then.
+   */
   get campaignAt(): Millis | undefined {
     const { role, electionDueAt } = this;
     if (electionDueAt === undefined || (role.type === "candidate" && !role.votes.has(this.id)))
@@ -165,7 +182,10 @@ export class ReplicaState<Command> {
       this.electionDueAt += this.now - this.#votedAt;
   }
 
-  /** Whether `candidate` would disturb a leader that is known to be alive. A leader that campaigns leads no longer. */
+  /**
+   * Whether we know of a live leader other than `candidate`. If the leader itself is campaigning, it must
+   * have stepped down.
+   */
   hasActiveLeaderBeside(candidate: ReplicaId): boolean {
     if (this.role.type === "leader") return true;
     return (
@@ -176,14 +196,14 @@ export class ReplicaState<Command> {
   // Roles
 
   /**
-   * Handles the sender of a message that only a leader sends. Adopts a newer term, and returns true if the sender leads the
-   * current term as far as this replica can know.
+   * Processes a message that only a leader would send, adopting its term if that is newer. Returns true if we
+   * accept the sender as the current leader.
    */
   acceptLeader(from: ReplicaId, term: Term, round: Round = 0): boolean {
     if (term < this.term) return false;
     const isCandidate = this.role.type === "pre-candidate" || this.role.type === "candidate";
     if (term > this.term || isCandidate) this.becomeFollower(term, from);
-    // A term has one leader. A message from a second one cannot be true.
+    // Each term has at most one leader, so drop any message that claims to come from a second one.
     if (this.role.type === "leader" || (this.leader ?? from) !== from) return false;
     this.leader = from;
     this.#leaderlessTerms = 0;
@@ -193,7 +213,10 @@ export class ReplicaState<Command> {
     return true;
   }
 
-  /** Does not reset the election timer of a follower: a newer term does not mean that there is a leader. */
+  /**
+   * Becomes a follower in `term`. Only a former leader restarts its election timer, because a newer term
+   * doesn't imply that anyone has won it.
+   */
   becomeFollower(term: Term, leader: ReplicaId | undefined): void {
     const { role } = this;
     this.leader = leader;
@@ -209,8 +232,8 @@ export class ReplicaState<Command> {
   }
 
   /**
-   * Lets `candidate` be elected. If both went on, each would vote for itself and neither would win (§9.3). Of two that campaign
-   * already, the one with the lower id does.
+   * Delays our own campaign after granting `candidate` a pre-vote, to avoid a split vote (§9.3). If we are
+   * both already pre-candidates, the one with the higher ID withdraws.
    */
   yieldTo(candidate: ReplicaId): void {
     if (this.role.type === "pre-candidate" && candidate < this.id) this.role = { type: "follower" };
@@ -221,7 +244,8 @@ export class ReplicaState<Command> {
   becomePreCandidate(): Candidacy {
     const candidacy: Candidacy = { type: "pre-candidate", votes: new Map() };
     this.role = candidacy;
-    // Otherwise two candidates would refuse each other's pre-votes because of the same dead leader.
+    // Forget the leader, or two candidates would reject each other's pre-votes in favor of the same dead
+    // leader.
     this.leader = undefined;
     this.resetElectionTimer();
     return candidacy;
@@ -268,13 +292,13 @@ export class ReplicaState<Command> {
 
   // Log
 
-  /** Appends a leader's own entries. */
+  /** Appends entries that this replica has created as leader. */
   append(entries: readonly Entry<Command>[]): void {
     this.log.append(entries);
     if (this.role.type === "leader") this.role.leadership.active(this.now);
   }
 
-  /** Appends a leader's own membership change, which is in force at once (§4.1). */
+  /** Appends a configuration entry as leader. It takes effect immediately (§4.1). */
   appendConfiguration(configuration: Configuration): void {
     const { term, log, entryTime: time } = this;
     const index = log.last.index + 1;
@@ -283,7 +307,10 @@ export class ReplicaState<Command> {
     if (this.role.type === "leader") this.role.leadership.configurationChanged(this.now);
   }
 
-  /** `added` entries of a leader were appended to the log; `truncated` if they replaced others. */
+  /**
+   * Updates the configuration history after appending the leader's entries. `truncated` is true if they
+   * overwrote existing ones.
+   */
   updateConfiguration(added: readonly Entry<Command>[], truncated: boolean): void {
     const [first] = added;
     if (first === undefined) return;
@@ -300,7 +327,10 @@ export class ReplicaState<Command> {
     if (this.log.commitTo(index) && this.role.type === "leader") this.role.leadership.committed(index);
   }
 
-  /** Replaces log and state machine, and ends a candidacy that depended on the old log. */
+  /**
+   * Replaces the log and state machine with a snapshot, and abandons any campaign that was based on the old
+   * log.
+   */
   installSnapshot(snapshot: SnapshotDescriptor): void {
     if (this.role.type !== "follower") this.becomeFollower(this.term, undefined);
     this.log.install(snapshot.last);
@@ -310,9 +340,9 @@ export class ReplicaState<Command> {
     if (this.isVoter !== (this.electionDueAt !== undefined)) this.resetElectionTimer();
   }
 
-  // Quiescence: a group without requests stops its timers and heartbeats until the next event. The leader
-  // proposes it in a round of heartbeats, and stops when all reachable followers have agreed. It remains the
-  // leader. Not part of Raft; CockroachDB and TiKV do the same.
+  // Quiescence: a group with no requests stops its timers and heartbeats until the next event. The leader
+  // proposes this in a round of heartbeats, and goes idle once all reachable followers have agreed. It
+  // remains the leader. This isn't part of Raft, but CockroachDB and TiKV do the same.
 
   get quiesced(): boolean {
     return this.#quiescedRound !== undefined;
@@ -336,8 +366,8 @@ export class ReplicaState<Command> {
   }
 
   /**
-   * Whether a message ends quiescence. One that was sent before and arrives late or twice must not, or a
-   * group on a network that repeats messages would never become quiescent.
+   * Whether a message should wake this replica. Delayed or duplicate messages from before it went idle must
+   * not, or the group could never stay idle on a network that duplicates messages.
    */
   isWokenBy(message: Message<Command>): boolean {
     const isNewTerm = message.term > this.term;

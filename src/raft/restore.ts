@@ -1,4 +1,4 @@
-/** Checks the options, and reads log and configurations back from storage. */
+/** Validates the Raft options, and restores the log and configurations from storage. */
 import { ConfigurationHistory } from "./configuration-history.ts";
 import { RaftLog } from "./log.ts";
 import type { Millis } from "./messages.ts";
@@ -33,7 +33,10 @@ export function checkOptions<Command>({ id, now, timing, limits }: RaftOptions<C
   }
 }
 
-/** Throws if the stored state contradicts itself: a replica must not start with a damaged log. */
+/**
+ * Restores the log and configuration history. Throws if the stored state is inconsistent, because a replica
+ * must not start with a corrupt log.
+ */
 export function restore<Command>({ restored, log, limits, sizeOf }: RaftOptions<Command>): {
   readonly log: RaftLog<Command>;
   readonly configurations: ConfigurationHistory;

@@ -1,46 +1,50 @@
 /**
- * Decides what a replica without a configuration does. Two rules protect Raft: a group is founded once, and a replica that has lost
- * its storage does not vote under its old identity.
+ * Decides what a replica should do while it has no Raft configuration. Raft's safety depends on two rules: a
+ * cluster is bootstrapped only once, and a replica that has lost its storage never votes under its old
+ * identity.
  *
- * Only the first replica founds the group, after every configured replica has answered that it has no configuration. If others
- * have a configuration that names this replica with another incarnation, it has lost its storage. Then it takes no part until an
- * operator replaces it. Each step can be repeated, also after a crash.
+ * Only the first replica may bootstrap the cluster, and only after every configured replica has confirmed
+ * that it has no configuration. If a peer's configuration lists this replica with a different incarnation,
+ * this replica must have lost its storage, so it stays out until an operator replaces it. Every step is safe
+ * to retry, even after a crash.
  */
 
-/** The first configuration of the group. It never changes. */
+/**
+ * The record that is created when a cluster is bootstrapped. It identifies the cluster, lists its initial
+ * members and never changes.
+ */
 export interface Founding {
   readonly v: number;
   readonly cluster_id: string;
   readonly founding_id: string;
   readonly members: readonly { readonly name: string; readonly incarnation: string }[];
-  /** The newest rules of the state machine that all founders knew. Absent: version 1. */
+  /** The newest state machine version that all initial members supported. Defaults to 1. */
   readonly rules?: number;
 }
 
-/** Who a replica is. */
+/** A replica's identity, as it reports it in response to `/peer/hello`. */
 export interface Introduction {
   readonly v: number;
   readonly name: string;
   readonly incarnation: string;
-  /** The newest rules of the state machine that its code knows; absent in answers of older code. */
+  /** The newest state machine version that the replica supports. Older releases omit it. */
   readonly rules?: number;
   readonly founding?: Founding;
 }
 
 export type BootstrapStep =
-  /** This replica founds the group: it stores this configuration first, and then tells the others. */
+  /** Bootstrap the cluster with these members. The replica must persist them before telling the others. */
   | { readonly type: "found"; readonly members: Founding["members"] }
   | { readonly type: "adopt"; readonly founding: Founding }
   | { readonly type: "lost"; readonly founding_id: string; readonly known_as: string }
   | { readonly type: "wait"; readonly for: readonly string[]; readonly reason: string };
 
 /**
- * What a replica without a configuration does next.
+ * Returns the next step for a replica that has no configuration.
  *
- * @param self this replica
- * @param names every configured replica in order; the first one founds
- * @param answers of the replicas that answered
- * @param awaited the replicas that must have answered before a founding
+ * @param names All configured replicas, in order. The first one bootstraps the cluster.
+ * @param answers The introductions of the replicas that responded.
+ * @param awaited The replicas that must respond before the cluster can be bootstrapped.
  */
 export function bootstrapStep(
   self: { readonly name: string; readonly incarnation: string; readonly cluster_id: string },

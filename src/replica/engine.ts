@@ -1,6 +1,7 @@
 /**
- * The event loop of a replica that belongs to a group. Every input (a message, a request, a timer) runs as one event: the core
- * is told the time, then the input, and what it asks for is carried out. A write that fails ends the instance.
+ * The event loop of a replica that has joined a cluster. Each input (a message, request or timer) runs as one
+ * "event": we advance the Raft core's clock, pass it the input, and then perform the work that it returns. A
+ * failed write terminates the instance.
  */
 
 import type { LogEntry, PeerMessage } from "../protocol/codec.ts";
@@ -66,14 +67,14 @@ export interface EngineOptions
   readonly store: Store;
   /** Resolves when everything written so far is durable. */
   readonly sync: () => Promise<void>;
-  /** This instance must end: it can no longer promise anything. */
+  /** Terminates this instance after an error that makes it unsafe to continue. */
   readonly failed: (error: string) => void;
   readonly notifier: WorkNotifier;
-  /** Calls of this instance that the platform refused as nested too deeply. */
+  /** Returns how many of this instance's calls Cloudflare has rejected for being nested too deeply. */
   readonly depthErrors: () => number;
-  /** Replaces the platform's alarm by one at this instant of the wall clock, or deletes it if undefined. */
+  /** Sets the Durable Object alarm to the given wall clock time, or deletes it if `at` is undefined. */
   readonly setAlarm: (at: number | undefined) => void;
-  /** This replica accepts nothing new from clients until then. */
+  /** Makes this replica reject new client requests until the given time. */
   readonly drain: (until: number) => void;
 }
 
@@ -107,7 +108,10 @@ export class Engine {
   readonly #alarm: WakeAlarm;
   readonly #readyLoop: ReadyLoop;
   readonly #failingCommands = new FailingCommands();
-  /** From when the first entry of this replica's term is applied until the term ends. */
+  /**
+   * The leader's state. It is set once this replica has applied the first entry of its term, and cleared when
+   * it steps down.
+   */
   #leader: Leader | undefined;
   #closed = false;
 
@@ -139,7 +143,8 @@ export class Engine {
     const raft = startCore({ id, store, founded, configuration, now: now(), heartbeatInterval, isCongested });
     this.raft = raft;
 
-    // The order matters: a part can take as an argument only parts that already exist. To use a later one, it gets a callback.
+    // Construction order matters. A component that depends on one created later must access it through a
+    // callback.
     this.checkpoints = new Checkpoints({
       store,
       raft,
@@ -178,7 +183,7 @@ export class Engine {
     this.pendingTokens = new PendingTokens(store);
   }
 
-  /** Stopped or failed: it does nothing any more. */
+  /** Whether the engine has stopped or failed, after which it ignores all events. */
   get closed(): boolean {
     return this.#closed;
   }
@@ -191,7 +196,9 @@ export class Engine {
     return this.applier.index;
   }
 
-  /** In an idle group "leader" is the replica that led when the group became idle, also after it was restarted. */
+  /**
+   * The replica's role. The last leader of an idle cluster still counts as the leader, even after a restart.
+   */
   get role(): Status["role"] {
     const led = this.quiescence.idle && this.leadership.leader === this.id;
     return led ? "leader" : this.raft.status.role;
@@ -204,12 +211,12 @@ export class Engine {
     return this.#leader !== undefined && takesPart;
   }
 
-  /** The newest rules that the group may use until an operator finalizes an upgrade. */
+  /** The newest state machine version that the cluster may use without an operator finalizing the upgrade. */
   get allowedRules(): number {
     return allowedRules(this.#options.founding.rules, this.stateMachine.rules);
   }
 
-  /** Whether the group has other members, or has had any in the entries that are applied. */
+  /** Whether the cluster has ever had more than one member, as far as this replica knows. */
   get hasHadPeers(): boolean {
     return this.members.ids.length > 1 || this.stateMachine.members.all().length > 1;
   }
@@ -233,11 +240,11 @@ export class Engine {
     raft.extendTimeouts(adaptiveTimeout.slack_ms);
     const calls = status.role !== "follower" && status.role !== "learner";
     raft.tick(this.#clock.read(), logClock.update(raft.entryTime, calls ? status.configuration : undefined));
-    // Workers could not be heard in the time that was skipped.
+    // Workers had no chance to send heartbeats during the skipped time, so restart their timeouts.
     if (logClock.takeLeap() > this.#options.configuration.lease_ms / 2) this.#leader?.restartLiveness();
   }
 
-  /** Carries out what the core asks for, then lets every part act on what has changed. */
+  /** Performs the Raft core's pending work, and then lets each component react to the changes. */
   #react(): void {
     const { raft, quiescence, proposals, checkpoints, members } = this;
     const { now, notifier } = this.#options;
@@ -249,7 +256,8 @@ export class Engine {
     quiescence.update(status);
     if (this.#leader && !quiescence.quiesced) {
       this.#leader.tick();
-      // No batch is appended after this event has written, because its messages would be held back until that write is durable.
+      // Don't append a batch if this event has already written, because its messages would be held until that
+      // write is durable.
       if (!wrote && !proposals.flushing) {
         proposals.append();
         wrote = this.#readyLoop.processReady();
@@ -259,7 +267,8 @@ export class Engine {
     this.linkCheck.update(status);
     wrote = checkpoints.update() || wrote;
     const durable = wrote ? this.adaptiveTimeout.wrote() : undefined;
-    // Only a leader flushes. The platform holds a follower's answers back until its writes are durable.
+    // Only the leader needs to flush. The platform already holds a follower's responses until its writes are
+    // durable.
     if (wrote && status.role === "leader") proposals.flush(durable);
     if (quiescence.quiesced) {
       this.metrics.save();
@@ -272,7 +281,10 @@ export class Engine {
     this.#armTimer();
   }
 
-  /** The timer fires at least once per heartbeat, so that the clock notices soon that this replica was held up. */
+  /**
+   * Schedules the next tick. The timer fires at least once per heartbeat interval, so that the Raft clock
+   * detects stalls quickly.
+   */
   #armTimer(): void {
     const now = this.#clock.read();
     const { wakeAt, entryTime } = this.raft;
@@ -283,24 +295,30 @@ export class Engine {
       ofLeader === undefined ? undefined : now + ofLeader - entryTime,
       this.#isLogAhead ? latest : undefined,
     ].filter((instant) => instant !== undefined);
-    // A group of one stops its timer without becoming idle.
+    // A single-replica cluster stops its timer without going idle, so it has to set its alarm here.
     if (due.length === 0 && this.#leader?.isBusy === false)
       this.#alarm.setForTasks(this.stateMachine, entryTime);
     this.invocationTimer.arm(due.length > 0 ? Math.max(now, Math.min(latest, ...due)) : undefined, now);
   }
 
-  /** While the log's time is ahead of the clocks, it goes on only while the leader's timer runs. */
+  /**
+   * Whether log time is ahead of the wall clocks. If so, it only advances while the leader's timer is
+   * running.
+   */
   get #isLogAhead(): boolean {
     return this.logClock.log_ahead_ms >= CLOCK_TOLERANCE_MS;
   }
 
-  /** The group must not become idle, although there are no entries and no reads. */
+  /** Whether the cluster must stay awake even if there are no writes or reads. */
   get #isBusy(): boolean {
     if (this.#isLogAhead) return true;
     return this.#leader?.isBusy === true || this.membership.changing || this.checkpoints.sender.active;
   }
 
-  /** Only an active leader waits for its peers' clocks. Otherwise the core refuses a command, or the command wakes the group. */
+  /**
+   * Whether commands should wait for the peers' clock readings, which only makes sense on an active leader. A
+   * non-leader rejects the command, and an idle leader needs the command to wake it.
+   */
   get #waitsForAnswers(): boolean {
     const { role, quiesced } = this.raft.status;
     return role === "leader" && !quiesced;
@@ -308,13 +326,14 @@ export class Engine {
 
   #onApplied(entry: LogEntry): void {
     this.membership.applied(entry);
-    // A host that boots without a majority would otherwise accept a revoked token of its variable again.
+    // Persist the fact that this token change is committed. Otherwise, a host that restarts without quorum
+    // would accept a revoked token that is still in `TROIKA_TOKENS`.
     if (entry.type === "command" && changesTokens(entry.command))
       this.#options.store.keepCommitted(entry.index);
     const { role, term } = this.raft.status;
     if (entry.type !== "barrier" || role !== "leader" || term !== entry.term || this.#leader) return;
     this.#options.log(`raft: leadership established term=${term} index=${entry.index}`);
-    // The leader that told this replica to retire no longer leads, and may never tell it to resume.
+    // Stop draining. A previous leader that told us to drain may never tell us to resume.
     this.#options.drain(0);
     this.#leader = this.#createLeader();
   }
@@ -324,7 +343,11 @@ export class Engine {
     this.#options.log(describeSkipped(entry, error));
   }
 
-  /** @param queued answers commands and pulls that had no effect */
+  /**
+   * Shuts down the leader's state and fails its pending requests.
+   *
+   * @param queued The response for commands and pulls that have had no effect.
+   */
   #stopLeading(queued: Declined, detail: string): void {
     this.#leader?.close(queued);
     this.#leader = undefined;
@@ -344,7 +367,7 @@ export class Engine {
 
   async #propose({ command, ...timeouts }: Propose): Promise<ProposeAnswer> {
     if (this.#closed) return { type: "stopped" };
-    // The leader of a group of one may have had no event for a long time.
+    // Bring the clock up to date, because a single-replica cluster may not have had an event for a long time.
     if (this.#leader && this.invocationTimer.due === undefined) this.#tick();
     const refusal = unknownVersion(command) ?? this.#leader?.refusal(command);
     if (refusal !== undefined) return refusal;
@@ -356,7 +379,7 @@ export class Engine {
     return Promise.all(this.proposals.together(() => proposals.map((proposal) => this.propose(proposal))));
   }
 
-  /** Runs `request` as an event if this replica leads. */
+  /** Runs `request` as an event if this replica is the leader, and returns `not-leader` otherwise. */
   asLeader<Result>(request: (leader: Leader) => Result): Result | Declined {
     this.#options.store.assertCurrentInstance();
     let result: Result | Declined = this.leadership.notLeader();
@@ -366,22 +389,25 @@ export class Engine {
     return result;
   }
 
-  /** Answers a query. Answers about operations include those that are in the log and not applied yet. */
+  /** Runs a query. Results for operations include those that are in the log but not yet applied. */
   query(query: Query): QueryAnswers[Query["type"]] {
     const answer = answerWithPending(this.stateMachine, this.pendingOperations, query);
     return this.#leader?.withLiveness(query, answer) ?? answer;
   }
 
   /**
-   * An export may use the storage that is reserved for a snapshot from another replica, because such a snapshot ends the
-   * export anyway.
+   * Returns the overflow storage for an export. It can use the space reserved for downloading a snapshot,
+   * because a snapshot would abort the export anyway.
    */
   overflowOf(export_id: string): ExportOverflow {
     const { store, configuration } = this.#options;
     return store.overflowOf(export_id, 2 * recordLimits(configuration).database_bytes);
   }
 
-  /** Handles the platform's alarm, which fires when tasks fall due or leases expire, also in an idle group. */
+  /**
+   * Handles the Durable Object alarm, which fires when tasks become due or leases expire, even if the cluster
+   * is idle.
+   */
   async alarm(): Promise<void> {
     this.invocationTimer.entered(this.#options.now());
     const hasUnapplied = this.raft.status.lastLog.index > this.appliedIndex;
@@ -408,7 +434,11 @@ export class Engine {
     });
   }
 
-  /** @param answer is given to the waiting requests that had no effect */
+  /**
+   * Stops the engine.
+   *
+   * @param answer The response for pending requests that have had no effect.
+   */
   close(answer: Declined): void {
     this.#closed = true;
     this.invocationTimer.stop();
@@ -429,7 +459,8 @@ export class Engine {
     try {
       this.close({ type: "outcome-unknown", detail: "the replica failed and is restarting" });
     } finally {
-      // The instance ends even if closing fails, because it would otherwise stay alive and take part in nothing.
+      // Terminate the instance even if closing throws. Otherwise it would stay alive but never do anything
+      // again.
       this.#options.failed(text);
     }
   }
@@ -473,8 +504,8 @@ export class Engine {
     return new SnapshotReceiver({
       store,
       log,
-      // The call waits for the last chunk's write here. The platform would hold it back anyway, and its depth could change
-      // meanwhile.
+      // Wait for the previous chunk to be durable before making the call. The platform would hold the call
+      // anyway, but its call depth could change while it was held.
       ask: (sender, request) => sync().then(() => this.peers.transfer(sender, request)),
       install: (offer) => {
         this.event(() => this.raft.step(offer));
@@ -552,7 +583,7 @@ export class Engine {
       onWoken: (quiesced_ms) => {
         log(`raft: woken after_ms=${quiesced_ms}`);
         this.peers.skipIdleTime(quiesced_ms);
-        // A group of one has nobody to wait for.
+        // A single-replica cluster has no other clocks to wait for.
         if (this.members.ids.length > 1) this.logClock.woken();
         this.leadership.leaderlessSince = now();
         this.#leader?.restartLiveness();
@@ -579,7 +610,8 @@ export class Engine {
       cutOff: () => {
         this.quiescence.noLeader();
         this.eventStreams.endMovableStreams();
-        // The last leader of an idle group has sockets although a new instance of it has never led.
+        // A restarted leader of an idle cluster can still have workers' sockets, even though this instance
+        // was never elected.
         this.#options.notifier.closeAll("this replica cannot reach the others");
       },
     });

@@ -1,48 +1,57 @@
 /**
- * How many bytes each part of a replica may use. The platform allows 2 MB for a row, 10 GB for a database, and 128 MB of memory for an
- * isolate, in which all replicas of a group may run together with the router. All replicas apply the same entries, so what is too
- * large for one of them would end all.
+ * Size and memory limits for each part of a replica.
  *
- * Memory in MB, for three replicas in one isolate:
+ * Cloudflare allows 2 MB per row, 10 GB per database and 128 MB of memory per isolate, and one isolate may
+ * run the router and all the replicas. Every replica applies the same entries, so anything large enough to
+ * crash one would crash them all.
  *
- * | part                                                | each | all |
- * | code, requests and answers                          |      |  16 |
- * | commands that wait on the leader for the next batch |      |   8 |
- * | log entries that a follower may soon ask for        |    2 |   6 |
- * | records changed since the last checkpoint           |    4 |  12 |
- * | records and index entries ({@link recordLimits})    |   28 |  84 |
+ * With three replicas in one isolate, the memory budget is:
+ *
+ * - 16 MB for code, requests and responses.
+ * - 8 MB for commands queued on the leader.
+ * - 6 MB (2 per replica) for cached log entries that followers may soon need.
+ * - 12 MB (4 per replica) for records changed since the last checkpoint.
+ * - 84 MB (28 per replica) for records and index entries (see {@link recordLimits}).
  */
 import type { Configuration } from "../config/configuration.ts";
 import { overlappingHints } from "../config/regions.ts";
 
 const MB = 1_000_000;
 
-/** The limit for the body of a row. The other columns are small. */
+/** The maximum size of a row's body. The other columns are small. */
 export const ROW_BYTES_MAX = 1_900_000;
-/** A command is stored in a row of the log, and most of it again in a row of a table. */
+/**
+ * The maximum size of a command. It has to fit in a log row, and most of it is later stored in a table row
+ * too.
+ */
 export const COMMAND_BYTES_MAX = ROW_BYTES_MAX;
-/** A batch has one row of the log. Only a batch of one command may be larger. */
+/**
+ * The maximum size of a batch, which is stored as one log row. A batch with a single command may be larger.
+ */
 export const BATCH_BYTES_MAX = MB;
 
-/** The limit for the commands that wait for the next batch. */
+/** The maximum total size of the commands queued for the next batch. */
 export const QUEUE_BYTES_MAX = 8 * MB;
-/** The limit for the log entries in memory. */
+/** The maximum size of the in-memory log cache. */
 export const LOG_CACHE_BYTES_MAX = 2 * MB;
 /**
- * The limit for log entries that are applied and in no checkpoint. Memory holds the records that they changed, and a start
- * applies them again.
+ * The maximum size of the entries applied since the last checkpoint. The records that they changed stay in
+ * memory, and they must be replayed at startup.
  */
 export const PENDING_BYTES_MAX = 4 * MB;
-/** The limit for such entries while a snapshot is being sent, which postpones checkpoints. */
+/** The higher limit that applies while a snapshot transfer is postponing checkpoints. */
 export const POSTPONED_BYTES_MAX = 8 * MB;
-/** The limit for the log entries that are in a checkpoint and kept for followers. */
+/** The maximum size of the checkpointed entries that the log retains for slow followers. */
 export const LOG_TAIL_BYTES_MAX = 32 * MB;
 
-/** Memory for everything but records, of all replicas together. */
+/** The memory reserved for everything except records, across all replicas. */
 const OTHER_MEMORY_MB = 44;
-/** Commands that create records are refused when this share of the memory for records is used. */
+/** The fraction of the memory budget for records at which we start rejecting commands that create them. */
 const MEMORY_SHARE = 0.75;
-/** They are also refused at this share of the storage, because a snapshot from another replica is stored beside the tables in use. */
+/**
+ * The corresponding fraction of the storage budget. It is below half because a downloaded snapshot is stored
+ * alongside the live tables.
+ */
 const STORAGE_SHARE = 0.45;
 
 export interface RecordLimits {
@@ -51,14 +60,14 @@ export interface RecordLimits {
   readonly database_bytes: number;
 }
 
-/** Above these limits the leader refuses commands that create records. */
+/** Returns the limits above which the leader rejects commands that create records. */
 export function recordLimits({
   memory_mb,
   storage_mb,
   location_hints,
   replicas,
 }: Configuration): RecordLimits {
-  // Replicas in different places do not run in one isolate.
+  // Replicas in different regions can't share an isolate, so each gets the full memory budget.
   const apart = location_hints.length === replicas && overlappingHints(location_hints) === undefined;
   const memory_mb_each = (memory_mb - OTHER_MEMORY_MB) / (apart ? 1 : replicas);
   return {

@@ -1,28 +1,29 @@
 /**
- * Events that one replica observes itself. They are sent to clients that listen at this replica, and are in no log, so they have no
- * position and need no quorum.
+ * Events that a replica observes locally and sends to its own subscribers. They aren't in the log, so they
+ * have no position and don't need a quorum.
  */
 import type { ReplicaName } from "../protocol/rpc.ts";
 
 export type Observation =
-  /** This replica has learnt who leads `term`. */
+  /** This replica has learned who the leader of `term` is. */
   | { readonly type: "raft.leader_elected"; readonly leader_id: ReplicaName; readonly term: number }
-  /** This replica knows no leader any more; `term` is the one it acts in from now on. */
+  /** This replica no longer knows of a leader. `term` is its current term. */
   | { readonly type: "raft.leader_lost"; readonly leader_id: ReplicaName; readonly term: number }
   /**
-   * `node_id` has been silent for the detection period: a member, as the leader notices, or this replica itself, which
-   * finds no leader. `health` is this replica's own at that moment.
+   * `node_id` has been unreachable for the failure detection period. It is either a member that the leader
+   * can't reach, or this replica itself if it can't find a leader. `health` is this replica's health at that
+   * time.
    */
   | {
       readonly type: "partition.detected";
       readonly node_id: ReplicaName;
       readonly health: "healthy" | "unhealthy";
     }
-  /** `node_id` is heard again, or this replica has found a leader. */
+  /** `node_id` is reachable again, or this replica has found a leader. */
   | {
       readonly type: "partition.recovered";
       readonly node_id: ReplicaName;
       readonly new_leader: ReplicaName;
     }
-  /** This replica has deleted log entries that are in a checkpoint. */
+  /** This replica has deleted log entries that a checkpoint covers. */
   | { readonly type: "log.compacted"; readonly entries_removed: number };

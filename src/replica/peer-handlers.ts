@@ -1,4 +1,4 @@
-/** Answers the calls of other replicas. */
+/** Handles calls from other replicas. */
 
 import type { Configuration } from "../config/configuration.ts";
 import { findProbe } from "../files/same-store.ts";
@@ -23,20 +23,23 @@ import type { TransferAnswer } from "./snapshot/snapshot-sender.ts";
 import type { Store } from "./storage/store.ts";
 
 export interface PeerCallContext {
-  /** The replica on whose host the call was made, if it came from another host. */
+  /** The authenticated name of the calling host, if the call came from another host. */
   readonly sender: ReplicaName | undefined;
   readonly configuration: Configuration;
   readonly identity: Identity;
-  /** Undefined: this replica takes part in no group. */
+  /** The running engine, or undefined if this replica isn't participating in a cluster. */
   readonly engine: Engine | undefined;
   readonly store: Store;
   readonly memberCommands: MemberCommands;
   readonly now: number;
-  /** This replica was removed from the group. */
+  /** Erases this replica's data after its removal from the cluster. */
   readonly leave: () => void;
-  /** Stops this replica, which is a second cluster. Undefined unless it is on a host. */
+  /**
+   * Permanently stops this replica because it has accidentally bootstrapped a second cluster. Defined only on
+   * self-hosted replicas.
+   */
   readonly yieldTo: ((leader: ReplicaName) => void) | undefined;
-  /** A message was meant for another replica or another group. */
+  /** Reports a message that was meant for a different replica or cluster. */
   readonly misaddressed: (body: PeerBody, detail: string) => void;
 }
 
@@ -49,7 +52,7 @@ type MemberPath = Exclude<keyof PeerCalls, AnyReplicaPath>;
 
 const v = VERSIONS.messages.newest;
 
-/** Any replica answers these calls, even one without a group. */
+/** Handlers for the calls that work even if this replica doesn't belong to a cluster. */
 const ANY_REPLICA: {
   readonly [Path in AnyReplicaPath]: (
     request: PeerCalls[Path]["request"],
@@ -76,7 +79,7 @@ interface MemberCallContext extends PeerCallContext {
   readonly engine: Engine;
 }
 
-/** These calls are answered only if a member of the group sent them to this member. */
+/** Handlers for the calls that require both sides to be members of the same cluster. */
 const MEMBER: {
   readonly [Path in MemberPath]: (
     request: PeerCalls[Path]["request"],
@@ -120,7 +123,7 @@ const MEMBER: {
   },
 };
 
-/** Returns the core's answers, which are sent in the response. */
+/** Passes Raft messages to the core, and returns its replies for the response. */
 function receiveMessages(
   { from, address, messages, stalled, patience_ms }: PeerBody,
   { engine, store, now }: MemberCallContext,
@@ -130,7 +133,8 @@ function receiveMessages(
   const hasEntries = messages.some(
     (message) => message.type === "append-request" && message.entries.length > 0,
   );
-  // Entries are written, which accesses storage as well, unless the core drops them.
+  // Every response must touch storage, which fails if this instance has been replaced. Writing entries does
+  // that already, unless the core drops them.
   if (!hasEntries) store.assertCurrentInstance();
   const { writes } = store;
   const answers = engine.peers.answering(from, () => engine.receive(messages));
@@ -139,7 +143,7 @@ function receiveMessages(
   return answers;
 }
 
-/** What a response carries beside the answers to messages. */
+/** Collects the status information that accompanies the Raft replies in a response. */
 function notesOf({ engine }: MemberCallContext): AnswerNotes {
   const { newest: outcomes } = engine.applier.digests;
   const { listening } = engine.eventStreams;
@@ -183,7 +187,10 @@ function speaksFor(sender: ReplicaName, { from, messages }: PeerBody): boolean {
   return nameOf(from) === sender && messages.every((message) => message.from === from);
 }
 
-/** Whether an authenticated host has another founding of this cluster, while this host has always been alone. */
+/**
+ * Whether this host appears to have bootstrapped a duplicate cluster: it has never had peers, and an
+ * authenticated caller has the same cluster ID but a different founding ID.
+ */
 function isSecondCluster(request: PeerBody, { sender, identity, engine }: PeerCallContext): boolean {
   const { founding } = identity;
   if (sender === undefined || !speaksFor(sender, request) || engine?.hasHadPeers !== false) return false;
@@ -200,7 +207,8 @@ function answerMember<Path extends MemberPath>(
   if (!engine || !founding) return { v, type: "blank", incarnation };
   const { from, to, founding_id } = request;
   checkVersion("messages", `the message from ${from}`, request);
-  // This comes first, because a host that was off for long may know only this replica's predecessor.
+  // Check for removal before checking the recipient. A host that was off for a long time may still be
+  // addressing our previous incarnation.
   if (founding_id === founding.founding_id && engine.stateMachine.members.get(from)?.role === "removed")
     return { v, type: "removed" };
   if (founding_id !== founding.founding_id || to !== id) {
@@ -208,7 +216,8 @@ function answerMember<Path extends MemberPath>(
     context.misaddressed(request, detail);
     const { yieldTo } = context;
     if (yieldTo === undefined || !isSecondCluster(request, context)) return { v, type: "mismatch", detail };
-    // Only when this replica is ready has it applied all its entries, and so knows all its former peers. The leader calls again.
+    // We can't be sure that we never had peers until we have applied our entire log. So wake up first, and
+    // decide on the leader's next call.
     if (!engine.ready) void engine.quiescence.wake();
     else if (isFromLeader(request)) yieldTo(nameOf(from));
     return { v, type: "mismatch", detail, alone: true };

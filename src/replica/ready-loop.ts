@@ -1,6 +1,6 @@
 /**
- * Carries out what the Raft core asks for, in the order of its contract: send, write, apply, answer. The platform holds back
- * what is sent after a write until that write is durable.
+ * Processes the Raft core's `Ready` batches in the required order: send, persist, apply, respond. It relies
+ * on the platform's output gate, which holds anything sent after a write until that write is durable.
  */
 import type { Configuration } from "../config/configuration.ts";
 import type { LogIndex, Raft, Ready } from "../raft/index.ts";
@@ -23,17 +23,20 @@ export interface ReadyLoopOptions extends Omit<ApplyEvents, "onOutcome"> {
   readonly now: () => number;
   /** Resolves when everything written so far is durable. */
   readonly sync: () => Promise<void>;
-  /** Runs `input` as an event of the replica. */
+  /** Runs `input` as one event in the replica's engine. */
   readonly event: (input: () => void) => void;
   readonly configuration: Pick<Configuration, "hosts">;
-  /** Entries were applied, or another replica's tables replaced the state. */
+  /** Called after entries are applied or a snapshot is installed. */
   readonly onStateChanged: () => void;
 }
 
-/** If a write took longer, the next one waits until the same entries are on their way to the followers. */
+/**
+ * If the last write took longer than this, the leader defers the next one until its entries have been sent to
+ * the followers.
+ */
 const SLOW_WRITE_MS = 3;
 
-/** Entries that were sent and not written yet. */
+/** A batch whose entries have been sent but not yet persisted. */
 interface Unwritten {
   readonly ready: Ready<Command>;
   readonly written: PromiseWithResolvers<void>;
@@ -58,7 +61,7 @@ export class ReadyLoop {
     };
   }
 
-  /** Carries out batches until the core asks for nothing more. Returns whether anything was written. */
+  /** Processes batches until the core has no more. Returns whether anything was written. */
   processReady(): boolean {
     const { raft, checkpoints } = this.#options;
     let wrote = this.#writeSent();
@@ -107,14 +110,14 @@ export class ReadyLoop {
   }
 
   /**
-   * Reports a batch as durable at once, which the output gate makes safe. Only a candidate waits for the write, because its
-   * election timer begins then.
+   * Reports a batch as durable without waiting, which the output gate makes safe. The exception is a
+   * candidate, whose election timer must not start until its vote really is durable.
    */
   #reportDurable({ sequence, sendAfterPersist }: Ready<Command>): void {
     const { raft, sync, event } = this.#options;
     const report = (): void => raft.advance({ persisted: sequence });
     if (!sendAfterPersist.some(({ type }) => type === "vote-request")) report();
-    // If the write fails, the platform ends this instance.
+    // There is no need to handle a failed write, because the platform terminates the instance.
     else
       sync().then(
         () => event(report),
@@ -123,8 +126,9 @@ export class ReadyLoop {
   }
 
   /**
-   * On a host of one's own, a write to the disk stops this process, also its messages. So on a slow disk the leader writes its
-   * entries one turn of the event loop after it has sent them, and its disk works at the same time as those of the followers.
+   * Whether to defer a batch's write by one turn of the event loop. On a self-hosted replica, a disk write
+   * blocks the whole process, including outgoing messages. Deferring it lets the appends go out first, so
+   * that a slow disk works in parallel with the followers' disks.
    */
   #writesLater({ sendNow, persist, sendAfterPersist, committed, reads }: Ready<Command>): boolean {
     return (
@@ -137,7 +141,10 @@ export class ReadyLoop {
     );
   }
 
-  /** Writes the entries that were sent early. This comes before any other write, because batches are written in their order. */
+  /**
+   * Persists the deferred batch, if any. Call it before any other write, because batches must be written in
+   * order.
+   */
   #writeSent(): boolean {
     const unwritten = this.#unwritten;
     if (unwritten === undefined) return false;
@@ -149,7 +156,10 @@ export class ReadyLoop {
     return true;
   }
 
-  /** Entries up to here can leave memory: they are applied here, and stored by all replicas to which this one sends the log. */
+  /**
+   * The last index that can be evicted from the log cache. It must be applied and, if we are the leader,
+   * stored by every follower.
+   */
   get #releasable(): LogIndex {
     const { raft, applier } = this.#options;
     const { status } = raft;

@@ -1,4 +1,4 @@
-/** Answers the router's calls at a replica that takes part in the group. */
+/** Handles the router's calls on a replica that is an active member of the cluster. */
 
 import { nameOf } from "../protocol/replica-id.ts";
 import type {
@@ -34,13 +34,16 @@ export interface CallContext {
   readonly store: Store;
   readonly cluster_id: string;
   readonly founding_id: string | undefined;
-  /** Whether `engine` is still the engine of this replica: it may be stopped while a call waits. */
+  /** Whether `engine` is still this replica's engine. It can be stopped while a call is waiting. */
   readonly isCurrent: () => boolean;
 }
 
 interface Calls extends ReplicaCalls, ReplicaStreams {}
 
-/** The replica itself handles the excluded calls, because it also answers them without an engine. */
+/**
+ * The calls handled in this file. `Replica` handles the others itself, because it must also respond to them
+ * without an engine.
+ */
 type HandledPath = Exclude<keyof Calls, "/observe" | "/fault" | "/membership">;
 
 type Reply<Path extends HandledPath> =
@@ -125,12 +128,14 @@ const HANDLERS: Handlers = {
   async "/export"({ consistency, export_id }, context) {
     const refusal = await refusalOf(consistency, context);
     if (refusal !== undefined) return refusal;
-    // A scheduled backup would replace the whole file with a part of it.
+    // Don't export during an import, or a scheduled backup would overwrite a complete backup with partial
+    // data.
     const detail = consistency === "stale" ? undefined : context.engine.stateMachine.unfinishedImport;
     if (detail !== undefined)
       return { type: "unavailable", code: "import-in-progress", detail, retry_after_ms: 5_000 };
     const exported = streamExport(context.engine, context.cluster_id, export_id);
-    // The first line cannot have these, because earlier releases refuse to import a line with an unknown field.
+    // Send these as headers instead of in the export's first line, because older releases reject lines with
+    // unknown fields.
     if (context.founding_id !== undefined) exported.headers.set("x-founding-id", context.founding_id);
     exported.headers.set("date", new Date().toUTCString());
     const { importedExport, backups } = context.engine.stateMachine;
@@ -143,8 +148,9 @@ const HANDLERS: Handlers = {
 };
 
 /**
- * Whether a worker would register again or abandon a task. Only a leader that has confirmed its leadership may say so: one that was
- * replaced and has not noticed lacks the newest registrations and leases.
+ * Whether a heartbeat result would make the worker re-register or abandon a task. We must confirm our
+ * leadership before sending such a result, because a deposed leader wouldn't know about the latest
+ * registrations and leases.
  */
 function stopsWork(heard: HeartbeatResult | Refused | Declined): boolean {
   if ("type" in heard) return heard.type === "refused";
@@ -155,7 +161,7 @@ function tokenRefusal(engine: Engine, { worker_id, by }: Listener & WithCaller):
   return workerRefusal(engine.stateMachine.workerRecord(worker_id), by);
 }
 
-/** Why a worker cannot wait for tasks at this replica; undefined if it can. */
+/** Returns an error if a worker may not open a notification socket on this replica. */
 export async function refusalOfListener(
   listener: Listener & WithCaller,
   context: CallContext,
@@ -180,13 +186,16 @@ function withOffset(answer: ProposeAnswer, offset: number): ProposeAnswer {
     : answer;
 }
 
-/** With this in the answers that a quorum has confirmed, a busy router needs no call to keep its copy of the tokens valid. */
+/**
+ * Returns the token table's version, to include in quorum-confirmed responses. It lets a busy router keep its
+ * token cache valid without extra calls.
+ */
 function tokenVersionOf({ engine, founding_id }: CallContext): Pick<Answer, "tokens"> {
   const { index } = engine.stateMachine.tokens;
   return index === 0 ? {} : { tokens: { founding_id, index } };
 }
 
-/** Adds what the router needs beside the outcome. */
+/** Adds the metadata that the router needs to a proposal's result. */
 function completed(context: CallContext, proposed: ProposeAnswer): ProposeAnswer {
   const { engine } = context;
   const answer = withOffset(proposed, engine.stateMachine.feed.offset);
@@ -202,7 +211,7 @@ function completed(context: CallContext, proposed: ProposeAnswer): ProposeAnswer
   return { ...answer, replicated: engine.pendingOperations.replicated(answer.index) };
 }
 
-/** Answers with the outcome of the last line, or of the first one that was refused or declined. */
+/** Proposes one command per line. Returns the first result that is a failure, or otherwise the last one. */
 async function importLines(
   engine: Engine,
   { export_id, first, items, credential }: ImportLines,
@@ -250,7 +259,7 @@ async function handle<Path extends HandledPath>(
 /** How long a read waits for this replica to apply the log up to the index that it was granted. */
 const CATCH_UP_MS_MAX = 2000;
 
-/** Why a read cannot be answered here; undefined if it can. */
+/** Waits until this replica can serve a read with the given consistency. Returns an error if it can't. */
 async function refusalOf(
   consistency: Consistency,
   { engine, store, isCurrent }: CallContext,
@@ -270,7 +279,7 @@ async function refusalOf(
   }
   if (!isCurrent()) return { type: "stopped" };
   store.assertCurrentInstance();
-  // A difference between the replicas' states may have been noticed while this read waited.
+  // Check again, because we may have detected a state divergence while this read was waiting.
   return engine.agreement.refusal;
 }
 

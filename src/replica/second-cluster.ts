@@ -1,9 +1,11 @@
 /**
- * A host that starts without storage and marker, from files that name no other host, founds a second cluster. It finds that out when
- * the leader of the first cluster calls, and then stops for good.
+ * Handles a host that has accidentally bootstrapped a second cluster. That happens if it starts without its
+ * storage or marker file, and its configuration lists no other hosts. It finds out when the original
+ * cluster's leader calls it, and then stops permanently.
  *
- * Only a leader is evidence, because it has had a majority. A follower may be the remainder of a cluster that was given up. And only
- * a replica that has never had peers stops, because no operator has built on it.
+ * Only a leader's call counts, because a leader has had a quorum, whereas a follower could be left over from
+ * an abandoned cluster. And a replica stops only if it has never had peers, which shows that no operator has
+ * built on it.
  */
 import type { Configuration } from "../config/configuration.ts";
 import type { PeerBody } from "../protocol/codec.ts";
@@ -19,7 +21,10 @@ export function isFromLeader({ messages }: PeerBody): boolean {
   return messages.some(({ type }) => type === "heartbeat" || type === "append-request");
 }
 
-/** A second cluster that has stopped. It runs no engine, so no timed job deletes anything. Its checkpoint has all its data. */
+/**
+ * A second cluster that has been stopped. It runs no engine, so scheduled jobs can't delete anything, and all
+ * its data is in its last checkpoint.
+ */
 export class SecondCluster {
   readonly declined: Unavailable;
   readonly #store: Store;
@@ -27,7 +32,7 @@ export class SecondCluster {
   readonly #founding: Founding;
   #source: ExportSource | undefined;
 
-  /** Undefined unless this replica has stopped. */
+  /** Loads the stopped cluster from storage. Returns undefined if this replica isn't one. */
   static in(store: Store, configuration: Configuration): SecondCluster | undefined {
     const stop = store.state("second_cluster");
     const founding = stop && store.state("founding");
@@ -44,7 +49,7 @@ export class SecondCluster {
     this.declined = { type: "unavailable", code: "storage-lost", detail, retry_after_ms: 1_000 };
   }
 
-  /** Declines every call of the router except a stale export. */
+  /** Serves stale exports, and declines all other calls from the router. */
   answer(path: string, text: string): Response | Unavailable {
     if (path !== "/export") return this.declined;
     const { consistency, export_id }: ReplicaStreams["/export"]["request"] = JSON.parse(text);

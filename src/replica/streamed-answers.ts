@@ -1,4 +1,4 @@
-/** Answers that may be too large for memory. They are streamed, and only one piece is in memory at a time. */
+/** Streams responses that may be too large to buffer, keeping only one chunk in memory at a time. */
 
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { renderOperation, renderTime } from "../api/render.ts";
@@ -13,15 +13,25 @@ import { HEARTBEAT_MS } from "./events/event-streams.ts";
 export type ExportSource = Pick<Engine, "appliedIndex" | "stateMachine" | "closed" | "overflowOf">;
 
 const PIECE_EVENTS = 500;
-/** A piece is closed when it is longer; an event has at most 1 MiB. */
+/** The target size of a chunk. It can be exceeded by one event, which is at most 1 MiB. */
 const PIECE_CHARACTERS = 128 * 1024;
 const PIECE_OPERATIONS = 100;
-/** An answer with more events has no `ids` and `times`, because these stay in memory until its end. */
+/**
+ * If the event limit is higher than this, the response omits `ids` and `times`, because they must be buffered
+ * until the end.
+ */
 const IDS_MAX = 1_000;
-/** An export keeps inputs that were erased meanwhile, so a reader that hangs must not keep it open for good. */
+/**
+ * An export is aborted if its client stops reading for this long. An open export retains erased inputs, so it
+ * must not stay open indefinitely.
+ */
 const EXPORT_PAUSE_MS_MAX = 600_000;
 
-/** @param next the next piece, and whether it is the last one */
+/**
+ * Builds a streaming response.
+ *
+ * @param next Returns the next chunk, and whether it is the last.
+ */
 function streamed(
   content_type: string,
   appliedIndex: number,
@@ -31,7 +41,7 @@ function streamed(
   const encoder = new TextEncoder();
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      // The stream does not pull again after a pull that gave nothing, so empty pieces are skipped here.
+      // Skip empty chunks, because the stream won't call `pull` again unless we enqueue something.
       let piece = next();
       while (piece.text === "" && !piece.done) {
         await nextTurn();
@@ -47,7 +57,10 @@ function streamed(
   });
 }
 
-/** Events as one body or as a stream. The caller has checked that this replica can answer. */
+/**
+ * Serves a request for events, as either a JSON body or server-sent events. The caller must have checked that
+ * this replica can serve the read.
+ */
 export async function eventsOf(engine: Engine, asked: ReadEvents): Promise<Response | Compacted | Declined> {
   const { limit, system = false, wait_ms = 0, follow = false, movable = false, by } = asked;
   const feed = (): FeedReader => engine.stateMachine.feed;
@@ -80,10 +93,11 @@ export async function eventsOf(engine: Engine, asked: ReadEvents): Promise<Respo
 }
 
 /**
- * The events after `cursor`, up to the entry `appliedIndex`, as one JSON body.
+ * Streams the events after `cursor`, up to log index `appliedIndex`, as a single JSON body.
  *
- * @param limit how many at most, all if absent
- * @param last if given, the body has a field `last`, from which the client can go on: this value if there are no events
+ * @param limit The maximum number of events. Unlimited by default.
+ * @param last If set, the body includes a `last` field from which the client can resume. This value is used
+ *   if there are no events.
  */
 export function streamEvents(
   feed: () => FeedReader,
@@ -99,7 +113,7 @@ export function streamEvents(
   const times: (string | null)[] = [];
   let opening = '{"events":[';
   return streamed("application/json", appliedIndex, () => {
-    // If the next event was deleted meanwhile, the answer goes on with the oldest one.
+    // If the next event has been deleted in the meantime, continue from the oldest remaining one.
     const from = (): FeedCursor | undefined =>
       feed().open(undefined, cursor.ordinal !== undefined, cursor.by);
     const read = (where = from()) =>
@@ -128,7 +142,7 @@ export function streamEvents(
   });
 }
 
-/** All operations up to the entry `appliedIndex`, one JSON object a line, in the order of the log. */
+/** Streams all operations up to log index `appliedIndex` as newline-delimited JSON, in log order. */
 export function streamOperations(
   stateMachine: () => StateMachine,
   appliedIndex: number,
@@ -146,7 +160,7 @@ export function streamOperations(
   });
 }
 
-/** All that clients have created, as of now, one JSON object a line. */
+/** Streams a point-in-time export of all client data as newline-delimited JSON. */
 export function streamExport(engine: ExportSource, cluster_id: string, export_id: string): Response {
   const { appliedIndex, stateMachine } = engine;
   const overflow = engine.overflowOf(export_id);

@@ -1,19 +1,20 @@
 /**
- * The platform's alarm, which wakes an idle group when tasks fall due, leases expire or data has to go.
- * It also comes after all replicas have
- * restarted. Setting it writes a row, so it is not set for every lease. It also starts a new invocation for a leader that gets no
- * requests (`timer.ts`).
+ * Manages the Durable Object alarm, which wakes an idle cluster when a task becomes due, a lease expires or
+ * data must be deleted. Unlike a timer, it fires even if all replicas have restarted. Setting it costs a row
+ * write, so we don't set it for every lease.
+ *
+ * The alarm also gives a leader that receives no requests a new invocation (see `timer.ts`).
  */
 import type { Configuration } from "../../config/configuration.ts";
 import type { StateMachine } from "../../state-machine/index.ts";
 
-/** A job that the leader has left overdue sets the alarm this far ahead, so that the alarm does not fire in a loop. */
+/** The alarm delay for a job that is already overdue, which keeps the alarm from firing in a tight loop. */
 const OVERDUE_AGAIN_MS = 1_000;
 
 export interface WakeAlarmOptions extends Pick<Configuration, "lease_ms" | "log_tail_ms"> {
   /** When the first of the leader's timed jobs is due. */
   readonly nextJobAt: (stateMachine: StateMachine) => number | undefined;
-  /** Replaces the platform's alarm by one at this instant, or deletes it if undefined. */
+  /** Sets the Durable Object alarm to the given time, or deletes it if `at` is undefined. */
   readonly setAlarm: (at: number | undefined) => void;
 }
 
@@ -27,9 +28,9 @@ export class WakeAlarm {
   }
 
   /**
-   * Called when the alarm fires. Returns whether the group has to wake.
+   * Handles the alarm. Returns true if the cluster needs to wake up, and reschedules the alarm otherwise.
    *
-   * @param hasUnapplied there are log entries that may be committed and grant a lease
+   * @param hasUnapplied Whether the log has unapplied entries, which might be committed and grant a lease.
    */
   fired(stateMachine: StateMachine, now: number, hasUnapplied: boolean): boolean {
     this.#at = undefined;
@@ -39,9 +40,12 @@ export class WakeAlarm {
     return wakes;
   }
 
-  /** Copies of erased inputs must go even if all replicas restart before the group is idle. */
+  /**
+   * Schedules the purge of erased inputs, so that it happens even if all replicas restart before the cluster
+   * goes idle.
+   */
   setForPurge({ erasures: { since }, counts }: StateMachine, now: number): void {
-    // The alarm for leases wakes the group as well.
+    // While tasks are leased, the lease alarm will wake the cluster anyway.
     if (since === undefined || counts.capacity.used > 0) return;
     const due = since + this.#options.log_tail_ms;
     if (due <= now || (this.#at !== undefined && this.#at <= due)) return;
@@ -49,13 +53,16 @@ export class WakeAlarm {
     this.#options.setAlarm(due);
   }
 
-  /** Makes the alarm fire at once. {@link fired} then decides about the next one as usual. */
+  /** Triggers the alarm immediately. {@link fired} then handles it as usual. */
   setNow(now: number): void {
     this.#at = now;
     this.#options.setAlarm(now);
   }
 
-  /** Leases must expire even if all replicas restart at once and no request arrives. */
+  /**
+   * Keeps an alarm set while tasks are leased, so that their leases expire even if all replicas restart and
+   * no request arrives.
+   */
   setForLeases({ counts }: StateMachine, now: number): void {
     const { lease_ms, setAlarm } = this.#options;
     if (counts.capacity.used === 0) return;
@@ -66,8 +73,9 @@ export class WakeAlarm {
   }
 
   /**
-   * Sets a follower's alarm when the group becomes idle on hosts, because the leader's alarm is late if its clock is set back.
-   * A job that is overdue by this replica's clock is left to the others, because that clock may be the wrong one.
+   * Sets a backup alarm on a self-hosted follower when the cluster goes idle, in case the leader's clock is
+   * set back and delays its alarm. If a job already looks overdue here, we leave it to the others, because
+   * our own clock may be the wrong one.
    */
   setAsReserve(stateMachine: StateMachine, now: number): void {
     if ((this.#options.nextJobAt(stateMachine) ?? now) > now) this.setForTasks(stateMachine, now);

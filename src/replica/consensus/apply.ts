@@ -1,9 +1,10 @@
 /**
- * Applies committed entries to the state machine, in order and each once.
+ * Applies committed entries to the state machine, in order and exactly once.
  *
- * All replicas skip an entry that the state machine fails to apply: it throws on every replica, because it depends on the log alone.
- * The changes that it had made by then cannot be undone, so the state is rebuilt from the newest checkpoint and the log. Errors
- * of storage, memory or stack may happen on one replica alone, and end its instance.
+ * The state machine is deterministic, so an entry that makes it throw does so on every replica, and they all
+ * skip that entry. Its partial changes can't be undone, so we rebuild the state from the latest checkpoint
+ * and the log. Storage errors, out-of-memory errors and stack overflows may affect only one replica, so they
+ * terminate its instance instead.
  */
 
 import type { LogEntry } from "../../protocol/codec.ts";
@@ -21,15 +22,15 @@ import type { Store } from "../storage/store.ts";
 import { RecentDigests } from "./recent-digests.ts";
 import { WorkTimes } from "./work-times.ts";
 
-/** So many bytes of the log are read at once when the state is rebuilt. */
+/** How much of the log to read at a time when rebuilding the state. */
 const REPLAY_BYTES = 1024 * 1024;
 
 export interface ApplyEvents {
-  /** A command was applied or skipped. */
+  /** Called with the outcome of each command, whether it was applied or skipped. */
   readonly onOutcome: (applied: Applied) => void;
-  /** The state includes this entry, also if it was skipped. */
+  /** Called after each entry, including skipped ones. */
   readonly onApplied: (entry: LogEntry) => void;
-  /** The state machine threw `error` for this entry. Called after `onApplied`. */
+  /** Called after `onApplied` if the entry was skipped because the state machine threw `error`. */
   readonly onSkipped: (entry: LogEntry, error: Error) => void;
 }
 
@@ -39,7 +40,7 @@ function rolesOf({ voters, learners }: Membership): readonly MemberRole[] {
   return [...of(voters, "voter"), ...of(learners, "learner")];
 }
 
-/** V8's errors when this replica has too little memory or stack; others may have enough. */
+/** Whether V8 ran out of memory or stack space, which might not happen on other replicas. */
 function isOfMemoryOrStack(error: Error): boolean {
   return error instanceof RangeError && /call stack|allocat/i.test(error.message);
 }
@@ -51,13 +52,13 @@ export class Applier {
   readonly #founded: Membership;
   #stateMachine: StateMachine | undefined;
   #index = 0;
-  /** Entries that were skipped, from the store's checkpoint on. */
+  /** The indexes of the entries skipped since the last checkpoint. */
   #skipped: readonly number[] = [];
 
   /**
-   * Starts with the state of the store's checkpoint: later entries have to be applied.
+   * Loads the state from the store's checkpoint. The caller must apply any later entries.
    *
-   * @param founded the members before the first entry
+   * @param founded The cluster's initial members.
    */
   constructor(store: Store, founded: Membership) {
     this.times = new WorkTimes(store.state("metrics")?.index ?? 0);
@@ -71,12 +72,14 @@ export class Applier {
     return this.#stateMachine;
   }
 
-  /** The state includes every entry up to here. */
+  /** The index of the last applied entry. */
   get index(): number {
     return this.#index;
   }
 
-  /** Whether a skipped entry is in no checkpoint: after a restart the state machine would fail at it again. */
+  /**
+   * Whether an entry has been skipped since the last checkpoint. If so, it would fail again after a restart.
+   */
   get hasSkipped(): boolean {
     const last = this.#skipped.at(-1);
     return last !== undefined && last > this.#checkpointIndex;
@@ -86,9 +89,9 @@ export class Applier {
     return this.#store.checkpoint?.last.index ?? 0;
   }
 
-  /** Returns to the state of the store's checkpoint, which may be another replica's by now. */
+  /** Resets the state to the store's checkpoint, which may have come from another replica's snapshot. */
   restart(): void {
-    // The old state is released first, because there is no memory for two.
+    // Release the old state first, because there isn't enough memory for two copies.
     this.#stateMachine = undefined;
     this.#stateMachine = createStateMachine({ records: this.#store.openRecords() });
     this.#stateMachine.configure(rolesOf(this.#founded), 0);
@@ -122,7 +125,7 @@ export class Applier {
     try {
       this.stateMachine.prefetch(commands);
     } catch (error) {
-      // The entry itself will fail again, and is skipped then.
+      // Ignore state machine errors here. The entry will fail again when it is applied, and we skip it then.
       this.#stateMachineError(error);
     }
   }
@@ -173,7 +176,10 @@ export class Applier {
     this.digests.add(index, this.stateMachine.digest);
   }
 
-  /** Returns the error if the state machine itself threw it, as it will on all replicas. Any other error is thrown again. */
+  /**
+   * Returns the error if it came from the state machine's own logic, and so occurs on every replica. Rethrows
+   * anything else.
+   */
   #stateMachineError(error: unknown): Error {
     if (!(error instanceof Error) || error instanceof UnknownCommand) throw error;
     if (this.#store.records.threw(error) || isOfMemoryOrStack(error)) throw error;

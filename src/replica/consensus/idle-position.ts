@@ -1,12 +1,17 @@
 /**
- * Where the log ended when this replica and its leader agreed that the group is idle. It is stored, because the platform
- * takes idle replicas out of memory: a new instance whose log still ends there knows that the group has been idle since. One
- * whose log does not was interrupted while the group was active, or found no leader when it woke. It may be unable to work.
+ * Persists the log position at which this replica and its leader agreed to go idle.
+ *
+ * The platform evicts idle replicas from memory, so a new instance needs a way to tell a clean stop from a
+ * crash. If its log still ends at this position, it stopped while idle. Otherwise it was interrupted while
+ * active, or found no leader when it last woke, and it may be unhealthy.
  */
 import type { LogPosition, Status, Term } from "../../raft/index.ts";
 import type { Store, StoredIdlePosition } from "../storage/store.ts";
 
-/** A replica that fails whenever it wakes must not do so at every health check. */
+/**
+ * The minimum time between attempts to rejoin, so that a replica that crashes on waking doesn't crash on
+ * every health check.
+ */
 const RETRY_MS = 30_000;
 
 export class IdlePosition {
@@ -18,21 +23,21 @@ export class IdlePosition {
     this.#stored = store.state("idle");
   }
 
-  /** The stored position if it is certain that all entries up to it are committed, or else 0. */
+  /** The stored index if it is known to be committed, and 0 otherwise. */
   get committed(): number {
     const stored = this.#stored;
     return stored?.tried_at === undefined && stored?.committed ? stored.index : 0;
   }
 
-  /** Whether no entry was written and no election held since the group became idle. */
+  /** Whether the log and term are unchanged since the cluster went idle. */
   matches({ term, lastLog }: { readonly term: Term; readonly lastLog: Pick<LogPosition, "index"> }): boolean {
     const stored = this.#stored;
     return stored?.tried_at === undefined && stored?.term === term && stored.index === lastLog.index;
   }
 
   /**
-   * Stores the end of the log, unless it is stored already or is not committed. The latter happens in a replica that was
-   * restarted, which is quiescent too.
+   * Stores the end of the log as the idle position, unless it is already stored or isn't committed. It can be
+   * uncommitted after a restart, because replicas also start out quiescent.
    */
   set(status: Status): void {
     const { term, lastLog, commit } = status;
@@ -40,20 +45,26 @@ export class IdlePosition {
     this.#write({ term, index: lastLog.index, committed: true });
   }
 
-  /** The group was woken and no leader was found. */
+  /** Invalidates the position when the replica has woken up and found no leader. */
   clear(status: Status, now: number): void {
     if (this.matches(status)) this.#write({ tried_at: now });
   }
 
-  /** Whether to try now to take part again. Stored first, because the attempt may end this instance. */
+  /**
+   * Returns whether it is time for another attempt to rejoin. The attempt is recorded first, because it may
+   * crash this instance.
+   */
   retry(now: number): boolean {
-    // The wall clock may have gone back since.
+    // Use the absolute difference, in case the wall clock has been set back.
     if (Math.abs(now - (this.#stored?.tried_at ?? Number.NEGATIVE_INFINITY)) < RETRY_MS) return false;
     this.#write({ tried_at: now });
     return true;
   }
 
-  /** The replica has a leader. An attempt has succeeded once the whole log is applied, with an entry of this term. */
+  /**
+   * Called while the replica has a leader. Clears the retry delay once the entire log is applied and ends in
+   * the current term, which shows that the replica has rejoined.
+   */
   hasLeader({ term, lastLog, applied }: Status): void {
     const tried = (this.#stored?.tried_at ?? 0) > 0;
     if (tried && lastLog.term === term && applied === lastLog.index) this.#write({ tried_at: 0 });

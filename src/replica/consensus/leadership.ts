@@ -1,4 +1,4 @@
-/** Who leads, as this replica knows it, and what it reports when that changes. */
+/** Tracks who this replica believes the leader is, and logs and reports any changes. */
 
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Declined } from "../../protocol/rpc.ts";
@@ -9,7 +9,7 @@ import type { Store } from "../storage/store.ts";
 
 interface View {
   readonly role: Status["role"];
-  /** Raft identity. */
+  /** The leader's Raft ID. */
   readonly leader: string | undefined;
   readonly term: number;
 }
@@ -20,7 +20,7 @@ export interface LeadershipOptions {
   readonly now: () => number;
   readonly log: (text: string) => void;
   readonly observe: (observation: Observation) => void;
-  /** This replica led until now. */
+  /** Called when this replica loses leadership. */
   readonly onLost: (term: number) => void;
 }
 
@@ -29,11 +29,11 @@ export class LeadershipState {
   #current: View;
   /** Elections that this replica has won since it started. */
   won = 0;
-  /** Pulls that this replica has answered, empty or not, since it started. */
+  /** The number of pulls that this replica has served since it started, including empty ones. */
   pulls = 0;
   /** When this replica last lost its leader, started or woke. */
   leaderlessSince: number;
-  /** When this replica was elected, on its wall clock; undefined if it does not lead, or has restarted since. */
+  /** The wall clock time at which this instance was elected. Undefined if it isn't the leader. */
   electedAt: number | undefined;
 
   constructor(options: LeadershipOptions) {
@@ -43,12 +43,12 @@ export class LeadershipState {
     this.leaderlessSince = options.now();
   }
 
-  /** Returns the view as it was after the last event. */
+  /** The role, leader and term as of the last event. */
   get current(): View {
     return this.#current;
   }
 
-  /** Raft identity of the leader; in an idle group, of the last one that this replica knew. */
+  /** The leader's Raft ID. In an idle cluster, this is the last known leader. */
   get leader(): string | undefined {
     const { raft, store } = this.#options;
     const { leader, quiesced } = raft.status;
@@ -63,7 +63,7 @@ export class LeadershipState {
     return { type: "not-leader", term, ...(leader === undefined ? {} : { leader: nameOf(leader) }) };
   }
 
-  /** Must be called after every event. */
+  /** Detects and reports changes of role, leader or term. Call it after every event. */
   update({ role, leader, term }: Status): void {
     const before = this.#current;
     if (before.role === role && before.leader === leader && before.term === term) return;

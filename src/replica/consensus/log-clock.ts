@@ -1,20 +1,22 @@
 /**
- * The time of log entries, by which tasks fall due, leases expire and old data is deleted. One wrong clock must not decide it, so
- * the leader compares the voters' clocks, which come with every answer.
+ * Provides the timestamps for log entries, which determine when tasks become due, leases expire and old data
+ * is deleted. A single wrong clock must not control this, so the leader compares the clock readings that
+ * voters include in every response.
  *
- * The log's time goes on at the pace of the steady clock, within the range that a majority's clocks allow: their median, or between
- * the two in the middle. If it is earlier, it leaps forward. If it is later, it runs at half pace, because it must never go back and
- * a delay of a second must not take an hour. Without recent readings of a majority it never leaps.
+ * Log time advances at the rate of the steady clock, within a range set by a quorum's readings: their median,
+ * or the interval between the middle two. If it is behind that range, it jumps forward. If it is ahead, it
+ * runs at half speed. It must never go backward, and stopping it could stretch a one-second delay to an hour.
+ * It never jumps without recent readings from a quorum.
  */
 import { type Configuration, isQuorum, votersOf } from "../../raft/index.ts";
 
-/** Clocks that differ by less agree. */
+/** Clocks that are within this much of each other are considered to agree. */
 export const CLOCK_TOLERANCE_MS = 1_000;
-/** Steps and pauses below this cannot be told from a slow event. */
+/** Clock jumps and pauses shorter than this are indistinguishable from a slow event. */
 const NOTICEABLE_MS_MIN = 2_000;
 const NONE: ReadonlyMap<string, number> = new Map();
 
-/** How much time may pass unobserved in a group that waits so long for a leader or a majority. */
+/** Returns the shortest gap that we treat as a clock jump or pause, given the current leader timeout. */
 export function noticeableMs(timeout_ms: number): number {
   return Math.max(NOTICEABLE_MS_MIN, 2 * timeout_ms);
 }
@@ -23,31 +25,40 @@ export interface LogClockOptions {
   readonly id: string;
   /** The steady clock. */
   readonly now: () => number;
-  /** How long an answer may take. */
+  /** Returns the current timeout for a peer's response. */
   readonly timeout_ms: () => number;
 }
 
 interface Reading {
-  /** The peer's clock at {@link at}; this replica's if the two agreed, or the peer did not say. */
+  /**
+   * The peer's wall clock time at {@link at}. We substitute our own if the two agreed or the peer didn't
+   * report one.
+   */
   readonly time: number;
   /** When the reading was taken, on the steady clock. */
   readonly at: number;
 }
 
 export class LogClock {
-  /** How far this replica's clock is ahead of the majority's, as last seen as leader; negative if it is behind. */
+  /**
+   * How far this replica's clock was ahead of the quorum's when it last compared them as leader. Negative if
+   * it was behind.
+   */
   own_ahead_ms = 0;
-  /** How far the log's time is ahead of the majority's clocks; 0 if that is not known. */
+  /** How far log time is ahead of the quorum's clocks, or 0 if unknown. */
   log_ahead_ms = 0;
   /** The voters whose clocks are wrong, and how far they are ahead. */
   wrong: ReadonlyMap<string, number> = NONE;
-  /** Whether the time is good enough for an entry. If not, it may be too early, and answers that are under way will tell. */
+  /**
+   * Whether log time is reliable enough to timestamp an entry. If not, it may be behind, and the responses in
+   * flight will correct it.
+   */
   settled = false;
   readonly #options: LogClockOptions;
   readonly #readings = new Map<string, Reading>();
   #time = 0;
   #updatedAt: number;
-  /** Since when there are recent readings of a majority. */
+  /** The time since which we have continuously had recent readings from a quorum. */
   #majoritySince: number | undefined;
   #leapt_ms = 0;
 
@@ -57,15 +68,17 @@ export class LogClock {
   }
 
   /**
-   * A peer has answered. It read its clock between the request and the answer, so a difference within that time is none.
+   * Records the time that a peer reported. The peer read its clock at some point during the round trip, so
+   * any reading within that interval, give or take CLOCK_TOLERANCE_MS, counts as agreeing with our clock.
    *
-   * @param askedAt on the steady clock
-   * @param timeout_ms how long this peer may take
+   * @param askedAt When the request was sent, on the steady clock.
+   * @param timeout_ms The response timeout for this peer.
    */
   answered(peer: string, time: number | undefined, askedAt: number, timeout_ms: number): void {
     const at = this.#options.now();
     const took_ms = at - askedAt;
-    // This replica's clock may have leapt meanwhile, and would then agree with every other.
+    // Ignore very long round trips. Our clock may have jumped during the call, making the interval so wide
+    // that any reading would agree.
     if (took_ms >= noticeableMs(timeout_ms)) return;
     const own = Date.now();
     const agrees =
@@ -74,17 +87,18 @@ export class LogClock {
   }
 
   /**
-   * Must be called before every event. Returns the time for new entries.
+   * Advances log time and returns the timestamp for new entries. Call it before every event.
    *
-   * @param floor the time of the last entry
-   * @param configuration undefined if this replica does not lead or campaign
+   * @param floor The timestamp of the last entry.
+   * @param configuration The Raft configuration, or undefined if this replica is neither the leader nor a
+   *   candidate.
    */
   update(floor: number, configuration: Configuration | undefined): number {
     const now = this.#options.now();
     const own = Date.now();
     const timeout_ms = this.#options.timeout_ms();
     const recent_ms = noticeableMs(timeout_ms);
-    // After a longer gap, only the other clocks can tell how much time has passed.
+    // A long gap could be a jump of our own clock, so ignore it and rely on the quorum's readings.
     const passed_ms = now - this.#updatedAt < recent_ms ? now - this.#updatedAt : 0;
     this.#updatedAt = now;
 
@@ -107,7 +121,7 @@ export class LogClock {
     this.#leapt_ms += this.#time - paced;
 
     this.#majoritySince = hasMajority ? (this.#majoritySince ?? now) : undefined;
-    // Of two clocks that differ, either may be the wrong one, so a third is awaited for as long as an answer may take.
+    // If two clocks disagree, either could be wrong, so wait up to one timeout for a third reading.
     this.settled =
       this.#majoritySince !== undefined &&
       (latest - earliest < CLOCK_TOLERANCE_MS ||
@@ -125,32 +139,38 @@ export class LogClock {
     this.wrong = wrong.length === 0 ? NONE : new Map(wrong.map(([voter, time]) => [voter, time - right]));
   }
 
-  /** The group wakes. If this replica's clock was set back meanwhile, old readings would look recent. */
+  /**
+   * Discards all readings when the cluster wakes. If our clock was set back while idle, old readings would
+   * look recent.
+   */
   woken(): void {
     this.#readings.clear();
     this.#majoritySince = undefined;
     this.settled = false;
   }
 
-  /** How far the time has leapt since the last call. */
+  /** Returns how far log time has jumped forward since the last call. */
   takeLeap(): number {
     const ms = this.#leapt_ms;
     this.#leapt_ms = 0;
     return ms;
   }
 
-  /** The log's time as far as this replica can guess it, also in an idle group. Nothing is expired or deleted by it. */
+  /**
+   * Estimates the current log time, even while the cluster is idle. The estimate is never used to expire or
+   * delete anything.
+   */
   estimate(wall = Date.now()): number {
     return Math.max(Math.floor(this.#time), wall - this.own_ahead_ms);
   }
 
-  /** When this replica's wall clock expects the log's time to be `time`. */
+  /** Converts a log time to the corresponding time on this replica's wall clock. */
   onWallClock(time: number): number {
     const wall = Date.now();
     return time + wall - this.estimate(wall);
   }
 
-  /** How much of the log's time passes within so many real milliseconds. */
+  /** Returns how far log time will advance in `ms` milliseconds of real time. */
   passesIn(ms: number): number {
     return ms - Math.floor(Math.min(this.log_ahead_ms, ms / 2));
   }

@@ -1,10 +1,11 @@
 /**
- * Commands on their way through the leader's log: queued for the next batch, then appended and waiting to be applied. Each
- * holds the request that waits for it. The queue is bounded in number and bytes.
+ * Tracks the leader's commands from proposal to application, and resolves the requests that are waiting for
+ * them. The queue is bounded by both count and size.
  *
- * Group commit: commands that arrive during a flush wait for the next batch. A batch is one proposal to the core, one row of
- * the log and one append per follower. Where a flush takes no time, each command would make a batch of its own while the
- * next ones still wait in sockets. So a batch waits for one turn of the event loop, as long as that brings other commands.
+ * It implements group commit: commands that arrive during a flush wait for the next batch, and each batch
+ * costs one Raft proposal, one log row and one append per follower. If flushes are instantaneous, though,
+ * every command would get its own batch while others were still waiting in socket buffers. So a batch also
+ * stays open for one turn of the event loop, as long as doing so keeps collecting more commands.
  */
 
 import { bytesOf } from "../../protocol/codec.ts";
@@ -17,14 +18,14 @@ import { BATCH_BYTES_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX } from "../limits.t
 import { declinedBy } from "./raft-node.ts";
 
 const QUEUE_COMMANDS_MAX = 10_000;
-/** After so many batches of one command in a row, commands are appended at once. */
+/** After this many single-command batches in a row, we stop waiting and append commands immediately. */
 const SINGLE_BATCHES_MAX = 4;
-/** One in so many commands waits all the same, to find out whether others arrive again. */
+/** Even then, every Nth command still waits, to check whether batching has become worthwhile again. */
 const PROBE_EVERY = 16;
 
 export type ProposeAnswer = Applied | Appended | Declined;
 
-/** How long the client of a command waits for an answer, and for the command to be appended. */
+/** How long the caller will wait for a response, and for its command to be appended. */
 export type ProposeTimeouts = Pick<Propose, "wait_ms" | "expires_in_ms">;
 
 const EXPIRED: Declined = {
@@ -37,9 +38,9 @@ const EXPIRED: Declined = {
 interface QueuedCommand {
   readonly command: Command;
   readonly bytes: number;
-  /** The client wants an answer by then, also if the command is only appended. */
+  /** The deadline for responding, even if the command has only been appended and not yet applied. */
   readonly answerBy: number | undefined;
-  /** The command is dropped if it is not in the log by then. */
+  /** The time at which the command is dropped if it is still queued. */
   readonly expiresAt: number;
   readonly answer: (answer: ProposeAnswer) => void;
 }
@@ -54,26 +55,26 @@ interface AppendedCommand {
 export interface ProposalQueueOptions {
   readonly raft: Raft<Command>;
   readonly max_batch_entries: number;
-  /** Whether commands must wait because their time is not known yet. The engine appends them when it is. */
+  /** Whether commands must wait for the log clock to settle. The engine appends them once it has. */
   readonly awaitsTime: () => boolean;
-  /** The command as it is to be appended, or why it is not. */
+  /** Tags a command with the state machine version to use, or declines it. */
   readonly versioned: (command: Command) => Command | Declined;
-  /** Runs `input` as an event of the replica. */
+  /** Runs `input` as one event in the replica's engine. */
   readonly event: (input: () => void) => void;
   /** Resolves when everything written so far is durable. */
   readonly sync: () => Promise<void>;
   readonly now: () => number;
   readonly notLeader: () => Declined;
-  /** A flush failed: this instance must end. */
+  /** Terminates this instance after a failed flush. */
   readonly fail: (error: unknown) => void;
 }
 
 export class ProposalQueue {
-  /** From writing a batch until it is durable. */
+  /** Measures the time from writing a batch until it is durable. */
   readonly appendLatency = new Histogram();
   /** Measures the time from appending an entry to applying it. */
   readonly commitLatency = new Histogram();
-  /** The number of batches that this instance has appended as leader, and of the commands in them. */
+  /** How many batches and commands this instance has appended as leader. */
   batches = 0;
   commands = 0;
   readonly #options: ProposalQueueOptions;
@@ -83,9 +84,9 @@ export class ProposalQueue {
   #appended: AppendedCommand[] = [];
   #answered = 0;
   #flush: Promise<void> | undefined;
-  /** Queued commands will be appended after the flush, or in the next turn of the event loop. */
+  /** Whether an append is already scheduled for after the flush, or for the next turn of the event loop. */
   #appendScheduled = false;
-  /** Batches of one command since the last larger one. */
+  /** The number of consecutive batches with only one command. */
   #singleBatches = 0;
   #sinceProbe = 0;
 
@@ -115,7 +116,10 @@ export class ProposalQueue {
     return answer;
   }
 
-  /** What `propose` enqueues becomes one batch, as far as it fits. It arrived together, so it does not wait for more. */
+  /**
+   * Runs `propose` and appends everything that it enqueues as one batch, up to the batch limits. These
+   * commands arrived together, so we don't wait for more.
+   */
   together<Result>(propose: () => Result): Result {
     if (this.#appendScheduled) return propose();
     this.#appendScheduled = true;
@@ -126,7 +130,7 @@ export class ProposalQueue {
     return result;
   }
 
-  /** Queues a command for a caller that is already in an event of the replica. It is appended at the end of that event. */
+  /** Queues a command from within an engine event. It is appended at the end of that event. */
   enqueue(proposed: Command, { wait_ms, expires_in_ms }: ProposeTimeouts = {}): Promise<ProposeAnswer> {
     const command = this.#options.versioned(proposed);
     if (!("id" in command)) return Promise.resolve(command);
@@ -174,7 +178,11 @@ export class ProposalQueue {
     }
   }
 
-  /** Makes durable what this event wrote. @param durable if the storage was already asked to confirm it */
+  /**
+   * Waits for this event's writes to become durable, and then appends the next batch.
+   *
+   * @param durable The result of `sync()`, if the caller has already called it.
+   */
   flush(durable?: Promise<void>): void {
     if (this.#flush !== undefined) return;
     const { sync, now, event, fail } = this.#options;
@@ -192,7 +200,7 @@ export class ProposalQueue {
     );
   }
 
-  /** An entry has been applied: answers the command that this leader appended there. */
+  /** Resolves the request that is waiting for an entry, once that entry has been applied. */
   applied(applied: Applied): void {
     const { index, term } = applied;
     for (
@@ -212,7 +220,10 @@ export class ProposalQueue {
     }
   }
 
-  /** This replica leads no longer. Queued commands had no effect; another leader may still commit appended ones. */
+  /**
+   * Fails all pending requests when this replica loses leadership. Queued commands had no effect. Appended
+   * ones have an unknown outcome, because the next leader may still commit them.
+   */
   abandon(queued: Declined, detail: string): void {
     this.#declineQueued(queued);
     const appended = this.#appended.slice(this.#answered);
@@ -229,7 +240,7 @@ export class ProposalQueue {
     for (const { answer } of queue) answer(declined);
   }
 
-  /** Takes as many commands from the queue as a batch may have, but at least one. */
+  /** Dequeues as many commands as fit in a batch, and always at least one. */
   #takeBatch(): readonly QueuedCommand[] {
     this.#dropExpired();
     const { max_batch_entries } = this.#options;
@@ -244,7 +255,10 @@ export class ProposalQueue {
     return this.#queue.splice(0, count);
   }
 
-  /** Looks only at the head of the queue, because commands wait in the order of their arrival, and about equally long. */
+  /**
+   * Rejects expired commands. Checking only the front of the queue is enough, because it is in arrival order
+   * and the timeouts are all similar.
+   */
   #dropExpired(): void {
     const now = this.#options.now();
     let count = 0;
@@ -264,8 +278,9 @@ export class ProposalQueue {
   }
 
   /**
-   * Runs in the invocation of the command that has to wait first. A chain of flushes in one invocation would exhaust its
-   * subrequests.
+   * Appends the queued commands after the current flush or event loop turn. This runs in the invocation of
+   * the first command that has to wait, because chaining all flushes in one invocation would exceed its
+   * subrequest limit.
    */
   async #appendLater(): Promise<void> {
     this.#appendScheduled = true;

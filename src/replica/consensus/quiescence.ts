@@ -1,7 +1,10 @@
 /**
- * Idle groups. A group in which nothing is queued, leased or waiting stops its heartbeats and timers, and costs nothing. An
- * instance that starts is quiescent until something arrives. A client's request wakes the group; reading health, status or
- * metrics does not. The last leader goes on or campaigns at once; any other replica wakes the last leader first.
+ * Tracks whether the cluster is idle, and wakes it up.
+ *
+ * When nothing is queued, leased or waiting, the cluster stops its heartbeats and timers, so it costs nothing
+ * to run. A new instance also starts out quiescent. Client requests wake the cluster, except those for
+ * health, status or metrics. On waking, the last leader either resumes or campaigns immediately. Any other
+ * replica tries to wake that leader first.
  */
 
 import type { Configuration } from "../../config/configuration.ts";
@@ -29,9 +32,11 @@ export interface QuiescenceOptions {
   };
   readonly leadership: LeadershipState;
   readonly now: () => number;
-  /** Runs `input` as an event of the replica. */
+  /** Runs `input` as one event in the replica's engine. */
   readonly event: (input: () => void) => void;
-  /** Whether this replica leads, has applied an entry of its term, and knows the time. */
+  /**
+   * Whether this replica is the leader, has applied an entry from its own term, and has a settled log clock.
+   */
   readonly leads: () => boolean;
   readonly onQuiesced: () => void;
   readonly onWoken: (quiesced_ms: number) => void;
@@ -40,10 +45,10 @@ export interface QuiescenceOptions {
 export class Quiescence {
   readonly #options: QuiescenceOptions;
   readonly #position: IdlePosition;
-  /** Since when no timer runs here. */
+  /** When this replica stopped its timers. Undefined while it is awake. */
   #since: number | undefined;
   #waking: Promise<void> | undefined;
-  /** Requests that wait for a leader. */
+  /** The timeouts of requests that are waiting for a leader. */
   readonly #timeouts = new Timeouts();
   #waiting: (() => void)[] = [];
   #closed = false;
@@ -53,17 +58,23 @@ export class Quiescence {
     this.#position = new IdlePosition(options.store);
   }
 
-  /** Whether the timers are stopped. Nothing is sent then until something arrives. */
+  /** Whether the timers are stopped. The replica then sends nothing until a request or message wakes it. */
   get quiesced(): boolean {
     return this.#since !== undefined;
   }
 
-  /** A clock that stops while the group is quiescent. The silence of other replicas is measured with it. */
+  /**
+   * A clock that is frozen while the replica is quiescent, used to measure how long peers have been
+   * unresponsive.
+   */
   get activeTime(): number {
     return this.#since ?? this.#options.now();
   }
 
-  /** Since when the group is idle. Undefined also for a replica that is quiescent because it was interrupted. */
+  /**
+   * When the cluster went idle. Undefined if this replica is awake, or is quiescent only because it restarted
+   * while active.
+   */
   get idleSince(): number | undefined {
     return this.#position.matches(this.#options.raft.status) ? this.#since : undefined;
   }
@@ -72,13 +83,13 @@ export class Quiescence {
     return this.idleSince !== undefined;
   }
 
-  /** Whether this replica is quiescent in this term, with a log that ends at this index. */
+  /** Whether this replica is quiescent with the given term and last log index. */
   sleepsAt({ term, index }: { readonly term: number; readonly index: number }): boolean {
     const { status } = this.#options.raft;
     return this.quiesced && status.term === term && status.lastLog.index === index;
   }
 
-  /** Must be called after every event. */
+  /** Handles transitions into and out of quiescence. Call it after every event. */
   update(status: Status): void {
     const { now, onQuiesced, onWoken } = this.#options;
     if (status.quiesced && this.#since === undefined) {
@@ -95,7 +106,7 @@ export class Quiescence {
     else this.#position.hasLeader(status);
   }
 
-  /** Resolves when the group has a leader again as far as this replica knows, or one is overdue. */
+  /** Wakes the cluster. Resolves once this replica knows of a leader, or after an election timeout. */
   async wake(): Promise<void> {
     if (this.#since === undefined && this.#waking === undefined) return;
     this.#waking ??= this.#wake().finally(() => {
@@ -104,7 +115,7 @@ export class Quiescence {
     await this.#waking;
   }
 
-  /** Called when another replica wakes this one. Returns whether this one leads, or is about to campaign. */
+  /** Handles a peer's wake-up call. Returns whether this replica is the leader or is campaigning. */
   wokenByPeer(): boolean {
     void this.wake();
     const { role } = this.#options.raft.status;
@@ -112,8 +123,9 @@ export class Quiescence {
   }
 
   /**
-   * Health or status is read, which does not wake an idle group. But a replica that was interrupted while the group was
-   * active, or found no leader when it woke, tries from time to time to take part again.
+   * Called for health and status requests, which don't wake an idle cluster. However, if this replica was
+   * interrupted while active, or found no leader when it last woke, it uses them to periodically try to
+   * rejoin.
    */
   retryIfInterrupted(): void {
     if (this.#closed || !this.quiesced || this.idleSince !== undefined) return;
@@ -121,8 +133,10 @@ export class Quiescence {
   }
 
   /**
-   * The wake-up of a group of one, which is worth waiting for. Such a group never becomes idle, so each new instance lacks the
-   * last entries until it leads. A monitor that comes less often than the platform evicts would never see them.
+   * The wake-up in progress, if this replica is the only voter. Status requests should wait for it. A
+   * single-voter cluster never records an idle position, so a new instance doesn't apply its last entries
+   * until it is elected. A monitor that polls less often than the platform evicts the replica would otherwise
+   * never see them.
    */
   get wakingAlone(): Promise<void> | undefined {
     const { configuration, id } = this.#options.raft.status;
@@ -130,7 +144,7 @@ export class Quiescence {
     return isAlone ? this.#waking : undefined;
   }
 
-  /** No leader has been known for the detection period. */
+  /** Called when there has been no leader for a full failure detection period. */
   noLeader(): void {
     this.#position.clear(this.#options.raft.status, Date.now());
   }
@@ -145,7 +159,7 @@ export class Quiescence {
     const { leader } = leadership;
     const { idle } = this;
     event(() => raft.stayAwake());
-    // Only the other replicas can confirm how long the group was idle.
+    // Even the leader has to wait, because it needs its peers' clocks to confirm how long it was idle.
     if (raft.status.role === "leader") return this.#untilLed(configuration.election_ms[1]);
     if (leader === id && !idle) {
       await this.#untilLed(PAUSE_AFTER_INTERRUPTION * configuration.heartbeat_ms);
@@ -153,12 +167,13 @@ export class Quiescence {
     }
     const isOther = leader !== undefined && leader !== id;
     if (!isOther || !(await peers.wake(leader, configuration.heartbeat_ms))) event(() => this.#campaign());
-    // A group of one has already won. It reads its clock as a leader only in its next event, and no peer would cause one.
+    // A sole voter has already won by now. Its log clock only settles in the next event, and there is no peer
+    // to trigger one.
     if (this.#options.raft.status.role === "leader") event(() => {});
     await this.#untilLed(configuration.election_ms[1]);
   }
 
-  /** The core campaigns by itself if this replica was the leader. */
+  /** Campaigns, unless the Raft core has already started to because this replica was the last leader. */
   #campaign(): void {
     const { raft } = this.#options;
     if (raft.status.role === "follower") raft.campaign();
@@ -180,7 +195,10 @@ export class Quiescence {
     return leader !== undefined && leader !== id;
   }
 
-  /** Whether this instance has heard a leader. One that has just started is quiescent although it agreed to nothing. */
+  /**
+   * Whether this instance has heard from a leader. A new instance is quiescent even though it never agreed to
+   * go idle.
+   */
   #hasHeardLeader({ role, leader }: Status): boolean {
     return role === "leader" || (leader !== undefined && this.#options.peers.heardAt(leader) > 0);
   }

@@ -1,22 +1,24 @@
 /**
- * The time that the Raft core is told. A replica that was itself held up (a busy isolate, a long computation) cannot tell
- * whether its peers were silent: their messages wait in its inbox. So the time by which its timer ran late is left out at
- * first, and added at a tenth of the pace. Only elections depend on it, reads and commits do not.
+ * The clock that drives the Raft core's timeouts.
+ *
+ * If this replica stalls, for example on a long computation, its peers may look unresponsive when their
+ * messages are really just waiting to be read. So when our timer fires late, we hide the delay from Raft, and
+ * then run 10% fast to catch up. This affects only elections, and not reads or commits.
  */
 const CATCH_UP_PACE = 0.1;
 
 export interface RaftClockOptions {
-  /** Instants in milliseconds that never go backwards. */
+  /** A monotonic clock, in milliseconds. */
   readonly now: () => number;
   /** When the replica's timer is due; undefined if it is not set. */
   readonly due: () => number | undefined;
-  /** A timer may be late by this much before the replica counts as held up. */
+  /** How late a timer can fire before we consider the replica to have stalled. */
   readonly tolerance_ms: number;
 }
 
 export class RaftClock {
   readonly #options: RaftClockOptions;
-  /** Time that this clock has left out and not added yet. */
+  /** How far this clock is currently behind, because of stalls that it has hidden. */
   #left_out_ms = 0;
   #readAt = 0;
 
@@ -28,7 +30,7 @@ export class RaftClock {
     const now = this.#options.now();
     const due = this.#options.due();
     if (due === undefined) {
-      // Without a timer no timeout is running.
+      // No timeouts are running, so it is safe to catch up immediately.
       this.#left_out_ms = 0;
     } else {
       const late_ms = now - this.#left_out_ms - due;

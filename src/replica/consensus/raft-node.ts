@@ -1,4 +1,4 @@
-/** Starts the Raft core with this project's options, and translates its refusals for callers. */
+/** Starts the Raft core with Troika's options, and converts its rejections into RPC responses. */
 import type { Configuration } from "../../config/configuration.ts";
 import { bytesOf } from "../../protocol/codec.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -16,20 +16,26 @@ import { IdlePosition } from "./idle-position.ts";
 import { sharesThread } from "./shared-thread.ts";
 
 const MEBIBYTE = 1024 * 1024;
-/** How long followers may wait for a new commit index. Their clients do not notice such a delay. */
+/**
+ * How long the leader may delay telling followers about a new commit index. It is too short for clients to
+ * notice.
+ */
 const COMMIT_NOTICE_MS = 15;
 
-/** With a shorter log, the next entries of a follower that lags may be deleted already. */
+/**
+ * Followers may lag only if the log retains at least this many entries. Otherwise, the entries that they need
+ * could be compacted first.
+ */
 const LAGGING_TAIL_ENTRIES_MIN = 100;
 
 export function startCore(options: {
   readonly id: string;
   readonly store: Store;
-  /** The configuration before the first entry. */
+  /** The configuration that the cluster was bootstrapped with. */
   readonly founded: RaftConfiguration;
   readonly configuration: Configuration;
   readonly now: number;
-  /** At most the configured one. The core asks whenever it needs it. */
+  /** Returns the current heartbeat interval, which may be shorter than the configured one. */
   readonly heartbeatInterval: () => number;
   readonly isCongested: (peer: string) => boolean;
 }): Raft<Command> {
@@ -37,9 +43,11 @@ export function startCore(options: {
   const { checkpoint } = store;
   const hardState = store.hardState();
   const idlePosition = new IdlePosition(store);
-  // The stored commit index lacks the last entries. But a group becomes idle only when all its entries are committed.
+  // The stored commit index usually lags behind. The idle position is also known to be committed, and may be
+  // higher.
   const { committed } = idlePosition;
-  // The last leader of an idle group campaigns at once. One that was interrupted may fail again: another replica should lead first.
+  // The last leader of an idle cluster campaigns as soon as it wakes. If it was interrupted, though, it may
+  // crash again, so we forget that it was the leader and give the others a chance first.
   const { leader, ...withoutLeader } = hardState;
   const lastLog = { index: store.log.lastIndex };
   const isInterrupted = leader === id && !idlePosition.matches({ term: hardState.term, lastLog });
@@ -82,12 +90,12 @@ export function startCore(options: {
       configuration.log_tail_entries >= LAGGING_TAIL_ENTRIES_MIN &&
       sharesThread(configuration.cluster_id, nameOf(peer)),
     isCongested: options.isCongested,
-    // The platform starts an instance for any event, also for one that must not wake the group.
+    // The platform starts an instance for any request, including those that must not wake the cluster.
     startQuiesced: configuration.sleep_after_ms > 0,
   });
 }
 
-/** Translates a refusal of the core into the answer for the router. The command had no effect. */
+/** Converts a rejection from the Raft core into a response for the router. The command had no effect. */
 export function declinedBy(refusal: Refusal, notLeader: Declined): Declined {
   const retry_after_ms = 1000;
   switch (refusal.type) {

@@ -1,7 +1,10 @@
 /**
- * Linearizable reads. A leader confirms by a quorum round that begins after the read has arrived that it still leads. A
- * follower asks the leader for an index, which needs no round in a group of three, and answers from its own state once it has
- * applied that entry. Reads that arrive while a follower's question is on its way share the next question.
+ * Serves linearizable reads.
+ *
+ * The leader confirms its leadership with a quorum round that starts after the read arrives. A follower
+ * instead requests a read index from the leader, and serves the read locally once it has applied that entry.
+ * In a three-replica cluster, that needs no round. Reads that arrive while a follower's request is in flight
+ * all share the next request.
  */
 
 import type { Declined } from "../../protocol/rpc.ts";
@@ -26,7 +29,7 @@ const TOO_MANY: Declined = {
 export interface ReadIndexOptions {
   readonly raft: Raft<Command>;
   readonly store: Store;
-  /** Runs `input` as an event of the replica. */
+  /** Runs `input` as one event in the replica's engine. */
   readonly event: (input: () => void) => void;
   readonly askLeader: () => Promise<Grant>;
   readonly notLeader: () => Declined;
@@ -34,14 +37,14 @@ export interface ReadIndexOptions {
 
 export class ReadIndex {
   readonly #options: ReadIndexOptions;
-  /** Quorum rounds of this leader, by id. */
+  /** The callbacks of reads that are waiting for a quorum round, keyed by read ID. */
   readonly #rounds = new Map<string, (grant: Grant) => void>();
   #count = 0;
   readonly #timeouts = new Timeouts();
   #waiting: { readonly index: number; readonly resolve: (applied: boolean) => void }[] = [];
   #question: Promise<Grant> | undefined;
   #nextQuestion: Promise<Grant> | undefined;
-  /** Reads that wait for the leader's answer. */
+  /** The number of reads that are waiting for the leader's response. */
   #asking = 0;
   #closed_with: Declined | undefined;
 
@@ -68,7 +71,7 @@ export class ReadIndex {
     });
   }
 
-  /** A quorum round has ended. */
+  /** Resolves a read that the Raft core has granted or aborted. */
   confirmed(result: ReadResult, term: number): void {
     const { id } = result;
     this.#answer(
@@ -92,17 +95,24 @@ export class ReadIndex {
     }
   }
 
-  /** Reads that were granted count too, because a read first asks for an index and then waits for entries. */
+  /**
+   * Whether too many reads are pending. This includes reads that have their index but are still waiting for
+   * it to be applied.
+   */
   get #isFull(): boolean {
     return this.#rounds.size + this.#asking + this.#waiting.length >= READS_WAITING_MAX;
   }
 
-  /** The leader may have granted the question under way before this read arrived, so the read joins the next one. */
+  /**
+   * Requests a read index from the leader, batching concurrent reads. A read can't join a request that is
+   * already in flight, because the leader may have granted it before the read arrived.
+   */
   #shareQuestion(): Promise<Grant> {
     if (this.#nextQuestion) return this.#nextQuestion;
     const ask = (): Promise<Grant> => {
       this.#nextQuestion = undefined;
-      // The leader relies on the term of this replica. A newer instance may be in a later one.
+      // The leader trusts the term that we send, so make sure that we haven't been replaced by a newer
+      // instance with a later term.
       this.#options.store.assertCurrentInstance();
       const question = this.#options.askLeader().finally(() => {
         if (this.#question === question) this.#question = undefined;
@@ -135,7 +145,7 @@ export class ReadIndex {
     });
   }
 
-  /** Entries up to `index` have been applied. */
+  /** Releases the reads that were waiting for entries up to `index`. */
   applied(index: number): void {
     if (this.#waiting.length === 0) return;
     const due = this.#waiting.filter((waiter) => waiter.index <= index);

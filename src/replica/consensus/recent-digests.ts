@@ -1,9 +1,12 @@
-/** Digests of the outcomes of all entries up to each of the newest ones. Replicas compare them at an entry that both have applied. */
+/**
+ * A ring buffer of the state machine's running digest after each recent entry. It lets two replicas compare
+ * their state at an index that both have applied.
+ */
 
 import type { OutcomePoint } from "../../protocol/codec.ts";
 import type { LogIndex } from "../../raft/index.ts";
 
-/** So many digests are kept. A replica that lacks more entries is compared after it has caught up. */
+/** The number of digests to keep. A replica that is further behind isn't compared until it catches up. */
 const KEPT = 4_096;
 
 export class RecentDigests {
@@ -22,7 +25,10 @@ export class RecentDigests {
     return known ? this.#digests[index % KEPT] : undefined;
   }
 
-  /** @param digest undefined under rules that keep no digest */
+  /**
+   * Records the digest after an entry. `digest` is undefined under state machine versions that don't compute
+   * one.
+   */
   add(index: LogIndex, digest: number | undefined): void {
     if (index !== this.#last + 1 || digest === undefined) this.#first = index;
     this.#last = digest === undefined ? index - 1 : index;

@@ -1,10 +1,11 @@
 /**
- * Replicas whose objects are in one isolate share its thread, as in a local cluster. Sending new entries to all followers at once
- * would delay the commit there, because all of them write before the leader sees the first answer.
+ * Tracks which replicas run in this isolate and therefore share a thread, as in a local cluster. In that
+ * case, sending entries to all followers simultaneously would slow down commits, because they would all write
+ * before the leader could process the first response.
  */
 import type { ReplicaName } from "../../protocol/rpc.ts";
 
-/** Names of the objects in this isolate: cluster id, slash, replica. */
+/** The Durable Objects in this isolate, as `<cluster ID>/<replica name>`. */
 const objects = new Set<string>();
 
 export function registerObject(name: string): void {

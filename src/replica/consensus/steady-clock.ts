@@ -1,14 +1,17 @@
 /**
- * The clock by which a replica measures durations. workerd has no monotonic clock, so this one follows the wall clock and leaves
- * its steps out. A step back shows at the next reading. A step forward shows only while the replica's timer runs, as a gap between
- * two readings. A pause of the process looks the same, so the first part of the gap counts.
+ * A monotonic clock for measuring durations.
  *
- * Its instants mean nothing to another instance: they are neither stored nor sent.
+ * workerd has no monotonic clock, so this one follows the wall clock and filters out jumps. A backward jump
+ * is obvious at the next reading. A forward jump can be detected only while the replica's timer is running,
+ * as an unusually long gap between readings. A paused process looks the same, so we cap the gap instead of
+ * ignoring it.
+ *
+ * Readings are meaningless outside this instance, so they are never stored or sent.
  */
 
 /**
- * workerd orders timers by the wall clock, so a step back delays every pending timer by as much. After a longer step than this, the
- * instance has to start anew.
+ * The largest backward clock jump that an instance tolerates without restarting. workerd orders timers by the
+ * wall clock, so such a jump delays every pending timer by the same amount.
  */
 export const STEP_BACK_MS_MAX = 2_000;
 /** A local cluster accepts a longer delay, because WSL steps the clock back by a few seconds about twice a minute. */
@@ -17,7 +20,7 @@ export const LOCAL_STEP_BACK_MS_MAX = 10_000;
 export interface SteadyClockOptions {
   /** The longest time that can pass between two readings; infinite while no timer runs. */
   readonly gap_ms: () => number;
-  /** The wall clock went back by more than {@link STEP_BACK_MS_MAX}. */
+  /** Called when the wall clock jumps back by more than {@link STEP_BACK_MS_MAX}. */
   readonly wentBack: (ms: number) => void;
 }
 

@@ -1,10 +1,11 @@
 /**
- * Many timeouts on one timer. The runtime runs the timers of an object one after the other, each in a turn of its own. A thousand
- * that are due together would hold up each other, and the replica's heartbeat, for seconds.
+ * Multiplexes many timeouts onto one timer. The runtime runs a Durable Object's timers sequentially, one per
+ * event loop turn, so a thousand timers that expired together would delay each other and the Raft heartbeat
+ * by several seconds.
  */
 import { LazyTimer } from "../../runtime/lazy-timer.ts";
 
-/** The timer fires at most once in this time, and ends all that are due. */
+/** The timer's resolution. It fires at most once per period, and runs all expired timeouts. */
 const PERIOD_MS = 50;
 
 interface Timeout {
@@ -24,7 +25,7 @@ export class Timeouts {
     if (timeout.at <= this.#due - PERIOD_MS) this.#arm(timeout.at);
     return () => {
       this.#pending.delete(timeout);
-      // A timer would keep the object in memory.
+      // Stop the timer when nothing is pending, because it would prevent the object from being evicted.
       if (this.#pending.size === 0) this.#arm(Number.POSITIVE_INFINITY);
     };
   }

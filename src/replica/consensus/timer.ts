@@ -1,20 +1,20 @@
 /**
- * The replica's timer, which is set again whenever it has fired.
+ * The replica's recurring timer, which works around Cloudflare's per-invocation limits.
  *
- * The platform counts a timer, and the subrequests made when it fires, for the invocation that set it, and limits the subrequests
- * of an invocation. So incoming events, which are invocations of their own, set the timer again. A leader without incoming events
- * gets one from the platform's alarm. An event from another replica would not do: the platform also limits how deep calls between
- * objects are nested, and a timer inherits the depth of the call that set it.
+ * Subrequests made from a timer count against the invocation that set it, and each invocation has a
+ * subrequest limit. So we periodically recreate the timer from an incoming request, which is a new
+ * invocation. A leader that receives no requests uses the alarm to get one. Having a peer call it wouldn't
+ * work, because Cloudflare also limits call depth, and a timer inherits the depth of the call that set it.
  */
 import { LazyTimer } from "../../runtime/lazy-timer.ts";
 
 export interface InvocationLimits {
-  /** Without an incoming event for so long, the timer needs a new invocation. */
+  /** How long the timer can run in one invocation before it needs a new one. */
   readonly age_ms: number;
   readonly subrequests: number;
 }
 
-/** Incoming events set the timer again at most this often, because setting it takes time. */
+/** Recreating the timer has a cost, so incoming requests do it only about this often. */
 const RENEW_AFTER_MS_MAX = 1000;
 const RENEW_AFTER_SUBREQUESTS_MAX = 250;
 /** The time that must pass before the alarm is set again. */
@@ -29,10 +29,10 @@ export class InvocationTimer {
   #startedAt: number;
   #subrequests = 0;
   #renewedAt = Number.NEGATIVE_INFINITY;
-  /** Most subrequests of one invocation; shown in the metrics. */
+  /** The highest number of subrequests made in one invocation, for the metrics. */
   longest = 0;
 
-  /** @param renew asks for an event, which must call {@link entered} */
+  /** @param renew Requests a new invocation, which must then call {@link entered}. */
   constructor(limits: InvocationLimits, now: number, run: () => void, renew: (now: number) => void) {
     this.#startedAt = now;
     this.#limits = limits;
@@ -41,7 +41,10 @@ export class InvocationTimer {
     this.#renew = renew;
   }
 
-  /** An event has come in. */
+  /**
+   * Called at the start of each invocation. Moves the timer to that invocation, unless the previous one is
+   * still fresh.
+   */
   entered(now: number): void {
     const { age_ms, subrequests } = this.#limits;
     const young =
@@ -53,7 +56,7 @@ export class InvocationTimer {
     this.#renewedAt = Number.NEGATIVE_INFINITY;
     const due = this.#due;
     this.stop();
-    // The old one would go on with a timer of the earlier invocation.
+    // Create a new LazyTimer, because the old one would reuse a timeout from the previous invocation.
     this.#timer = new LazyTimer(this.#run);
     if (due !== Number.POSITIVE_INFINITY) this.arm(due, now);
   }
@@ -63,14 +66,18 @@ export class InvocationTimer {
     if (this.#subrequests > this.longest) this.longest = this.#subrequests;
   }
 
-  /** When the timer is due, also while it is firing, so that its delay can be measured; undefined if it is not set. */
+  /**
+   * When the timer is due, or undefined if it isn't set. It remains set while the timer fires, so that
+   * callers can measure how late it was.
+   */
   get due(): number | undefined {
     return this.#due === Number.POSITIVE_INFINITY ? undefined : this.#due;
   }
 
   /**
-   * Fires at `due` at the latest. An earlier timer stays: to fire early does no harm. An overdue timer is replaced: this event has
-   * done its work, and a replica with many events does not count as held up because its timers fire late.
+   * Ensures that the timer fires no later than `due`. An earlier timer is left alone, since firing early is
+   * harmless. An overdue timer is replaced, because the current event has already done its work, and a
+   * replica shouldn't look stalled just because a stream of events delays its timer.
    */
   arm(due: number | undefined, now: number): void {
     if (due === undefined) {

@@ -1,6 +1,6 @@
 /**
- * How long tasks wait and how long proofs take, measured by the times of the applied entries, so that it is the same on every
- * replica.
+ * Histograms of queue wait and proving time. They use log entry timestamps, so every replica measures the
+ * same values.
  */
 
 import type { Applied } from "../../protocol/rpc.ts";
@@ -10,14 +10,17 @@ import { DURATION_BOUNDS_MS } from "../../state-machine/state/work-history.ts";
 import { Histogram } from "../../telemetry/histogram.ts";
 
 export class WorkTimes {
-  /** From when a task could be granted for the first time until it was. */
+  /** The time from when a task became eligible to when it was first leased. */
   readonly queueWait = new Histogram(DURATION_BOUNDS_MS);
-  /** From the grant to the accepted proof, by circuit. */
+  /** The time from granting a lease to accepting its proof, per circuit. */
   readonly proving = new Map<string, Histogram>();
 
   readonly #counted: number;
 
-  /** @param counted the stored metrics include the entries up to here, which may be applied again after a restart */
+  /**
+   * @param counted The last log index included in the stored metrics. Entries up to it may be replayed after
+   *   a restart, and must not be counted twice.
+   */
   constructor(counted: number) {
     this.#counted = counted;
   }

@@ -1,6 +1,7 @@
 /**
- * Limits how many event streams and waiting reads a replica holds, and shares the slots between tokens: when all are taken, a
- * client whose token has fewer than another's gets the other's oldest slot.
+ * Limits the number of open event streams and long polls on a replica, and shares the slots fairly between
+ * tokens. When all slots are in use, a new client can evict the oldest client of the token that holds the
+ * most.
  */
 import type { Declined } from "../../protocol/rpc.ts";
 import { Timeouts } from "../consensus/timeouts.ts";
@@ -14,19 +15,22 @@ export const noFreeSlot: Declined = {
   retry_after_ms: 5000,
 };
 
-/** How a wait has ended. `timeout`: also if another client got the slot. `no-slot`: it did not begin. */
+/**
+ * The result of a wait. `timeout` includes being evicted by another client, and `no-slot` means that the wait
+ * never started.
+ */
 export type WaitEnd = "woken" | "timeout" | "no-slot";
 
 export class ClientSlots {
-  /** Functions that end the holders, by the name of their token; the oldest first. */
+  /** The eviction callbacks of the current slot holders, grouped by token name, oldest first. */
   readonly #taken = new Map<string, Set<() => void>>();
   readonly #timeouts = new Timeouts();
   #count = 0;
 
   /**
-   * Returns a function that releases the slot; undefined if there is no free one.
+   * Acquires a slot. Returns a function that releases it, or undefined if none is available.
    *
-   * @param end ends the holder and releases the slot
+   * @param end Called to evict the holder. It must release the slot.
    */
   take(owner = "", end: () => void): (() => void) | undefined {
     if (this.#count >= CLIENT_SLOTS_MAX && !this.#makeRoom(owner)) return undefined;
@@ -40,7 +44,7 @@ export class ClientSlots {
     };
   }
 
-  /** Waits in a slot until `wake` is called, which `listen` registers. */
+  /** Holds a slot until the wait times out, or until the `wake` callback passed to `listen` is called. */
   async wait(
     owner: string | undefined,
     wait_ms: number,
@@ -61,7 +65,10 @@ export class ClientSlots {
     return end;
   }
 
-  /** Ends the oldest holder of the token with the most slots, if that token still has no fewer than this one afterwards. */
+  /**
+   * Evicts the oldest client of the token with the most slots, unless that would leave it with fewer than
+   * `owner`.
+   */
   #makeRoom(owner: string): boolean {
     let most: ReadonlySet<() => void> = new Set();
     for (const taken of this.#taken.values()) if (taken.size > most.size) most = taken;

@@ -1,7 +1,9 @@
 /**
- * Event streams (server-sent events), and reads that wait for new events. A stream reads from the replicated state when its client
- * takes more, so it needs no memory but a cursor. Only events that are in no log (Ephemeral events, and what this replica observes)
- * are buffered for it. A client that is too slow for the buffer is disconnected, and resumes with `Last-Event-ID`.
+ * Serves event streams (server-sent events) and long polls for events.
+ *
+ * A stream reads from the replicated state on demand, so it only needs to keep a cursor. We buffer just the
+ * events that aren't in the log, which are ephemeral events and this replica's own observations. A client
+ * that lets its buffer overflow is disconnected, and can resume with `Last-Event-ID`.
  */
 
 import type { EphemeralEvent } from "../../protocol/codec.ts";
@@ -12,25 +14,28 @@ import { Timeouts } from "../consensus/timeouts.ts";
 import type { Observation } from "../local-events.ts";
 import type { ClientSlots, WaitEnd } from "./client-slots.ts";
 
-/** Clients learn from missing heartbeats that this replica is silent. */
+/** The interval between heartbeats on a quiet stream. Clients use them to detect an unresponsive replica. */
 export const HEARTBEAT_MS = 3_000;
-/** A stream ends if its client takes nothing for so long. */
+/** A stream is closed if its client reads nothing for this long. */
 const STALLED_MS = 60_000;
 const LIVE_ITEMS_MAX = 1_000;
 const LIVE_CHARACTERS_MAX = 512 * 1024;
 const PIECE_ITEMS = 500;
 const PIECE_CHARACTERS = 128 * 1024;
-/** How long a client waits before it comes back. */
+/** How long clients should wait before reconnecting. */
 const RETRY_MS = 1_000;
 /**
- * Writing to a stream costs the same for one event as for many. So after sending events, a replica collects further ones for this
- * long for each open stream. Streams then take about a tenth of its time, however many there are.
+ * How long to batch new events after each send, per open stream. A write costs about the same for one event
+ * as for many, so this limits streaming to roughly 10% of the replica's time, however many streams there are.
  */
 const COLLECT_MS_PER_STREAM = 2;
-/** A shorter timer would take this long in workerd, so a few streams get each event at once. */
+/**
+ * In workerd, shorter timers take this long anyway. If the batching delay would be less, we send events
+ * immediately.
+ */
 const COLLECT_MS_MIN = 10;
 
-/** Why a stream ends; the client may resume it, here or elsewhere. */
+/** The reason why a stream was closed. The client may resume it at any replica. */
 export type StreamEnd =
   | "replica-stopped"
   | "subscriber-too-slow"
@@ -57,7 +62,7 @@ export class EventStreams {
   readonly #heartbeats = new Timeouts();
   #length: number;
   #closed = false;
-  /** Set while new events are collected. `is_behind`: there are some. */
+  /** Set during the batching delay. `is_behind` becomes true when there are new events to send. */
   #collecting: { is_behind: boolean } | undefined;
 
   constructor(options: EventStreamsOptions) {
@@ -69,12 +74,12 @@ export class EventStreams {
     return this.#streams.size;
   }
 
-  /** Whether a client here would get an Ephemeral event. */
+  /** Whether this replica has any clients that would receive an ephemeral event. */
   get listening(): boolean {
     return this.#streams.size > 0;
   }
 
-  /** Entries have been applied. */
+  /** Notifies streams and long polls of any new events. Call it after applying entries. */
   applied(): void {
     const { length } = this.#options.feed();
     if (length === this.#length) return;
@@ -100,14 +105,17 @@ export class EventStreams {
     }, collect_ms);
   }
 
-  /** The platform holds an answer back until earlier writes are durable, but not the rest of an answer that has begun. */
+  /**
+   * Releases new events to the streams once they are durable. The platform holds new responses until earlier
+   * writes are durable, but doesn't do so for a stream that has already started.
+   */
   async #showDurable(): Promise<void> {
     const { appliedIndex, sync } = this.#options;
     const index = appliedIndex();
     try {
       await sync();
     } catch {
-      // The platform ends this instance, and its streams.
+      // After a failed write, the platform terminates this instance and its streams.
       return;
     }
     for (const stream of this.#streams) stream.show(index);
@@ -126,11 +134,12 @@ export class EventStreams {
   }
 
   /**
-   * A stream from `cursor` on; undefined if there is no free slot.
+   * Opens a stream starting at `cursor`. Returns undefined if no slot is available.
    *
-   * @param id of the event before the cursor, if there is one: the client resumes there until it has received a newer one
-   * @param owner name of the client's token
-   * @param movable another replica may continue the stream
+   * @param id The ID of the event before the cursor, if any. The client resumes from it until it receives a
+   *   newer one.
+   * @param owner The name of the client's token.
+   * @param movable Whether the stream can be resumed at another replica.
    */
   stream(
     cursor: FeedCursor,
@@ -154,7 +163,8 @@ export class EventStreams {
       this.#streams.delete(stream);
       release();
     };
-    // What was written before the headers of the answer is durable when the body begins.
+    // Everything applied so far is safe to send, because the platform holds the response headers until it is
+    // durable.
     const stream = new EventStream({
       heartbeats: this.#heartbeats,
       feed,
@@ -188,7 +198,10 @@ export class EventStreams {
     for (const stream of this.#streams) stream.end("replica-stopped");
   }
 
-  /** This replica is cut off. Its streams would show nothing new, while the others may go on. */
+  /**
+   * Closes the streams that can resume elsewhere. Called when this replica is partitioned, since it would
+   * miss any events that the others commit.
+   */
   endMovableStreams(): void {
     for (const stream of this.#streams) if (this.#movable.has(stream)) stream.end("no-leader");
   }
@@ -206,7 +219,7 @@ class EventStream {
   readonly body: ReadableStream<Uint8Array>;
   readonly reports: boolean;
   readonly by: Caller | undefined;
-  /** When the client last took an event, or waited for one. */
+  /** When the client last read from the stream, or was waiting to. */
   takenAt: number;
   readonly #feed: () => FeedReader;
   readonly #now: () => number;
@@ -214,15 +227,15 @@ class EventStream {
   readonly #heartbeats: Timeouts;
   readonly #encoder = new TextEncoder();
   #cursor: FeedCursor;
-  /** Later entries may not be durable here, and are not sent yet. */
+  /** The last log index known to be durable on this replica. Events from later entries aren't sent yet. */
   #safe_index: number;
-  /** The last search for events stopped before the end of the feed. */
+  /** Whether the last read stopped before reaching the end of the feed. */
   #more = false;
   #live: string[] = [];
   #liveCharacters = 0;
   #ended: StreamEnd | undefined;
   #wake: (() => void) | undefined;
-  /** The text with which the stream begins. */
+  /** The preamble to send before the first event. */
   #greeting: string;
 
   constructor(
@@ -248,14 +261,15 @@ class EventStream {
     this.body = new ReadableStream<Uint8Array>(
       {
         pull: (controller) => this.#pull(controller),
-        // The platform reports a client that has disconnected at the second write, so at the latest with the second heartbeat.
+        // The platform only reports a disconnect on the second write after it, so this can take up to two
+        // heartbeats.
         cancel: () => this.#gone(),
       },
       { highWaterMark: 0 },
     );
   }
 
-  /** Entries up to here are durable. */
+  /** Allows the stream to send events up to log index `index`, which is now durable. */
   show(index: number): void {
     this.#safe_index = Math.max(this.#safe_index, index);
     this.wake();
@@ -265,7 +279,7 @@ class EventStream {
     this.#wake?.();
   }
 
-  /** Sends an event without an id: clients cannot resume there. */
+  /** Sends an event that isn't in the log. It has no ID, so clients can't resume from it. */
   live(text: string): void {
     if (this.#ended) return;
     this.#live.push(text);
@@ -303,7 +317,7 @@ class EventStream {
     }
   }
 
-  /** Returns all that can be sent now, up to the size of a piece. */
+  /** Returns the next chunk of text to send, which is empty if there is nothing new. */
   #next(): string {
     let text = this.#greeting;
     this.#greeting = "";

@@ -1,6 +1,6 @@
 /**
- * Operations that are in this replica's log and not applied yet. The leader's log has all that can still be committed, another
- * replica's may lack some.
+ * Finds operations that are in this replica's log but haven't been applied yet. The leader's log contains
+ * every operation that can still be committed, whereas a follower's may be missing some.
  */
 
 import type { Query, QueryAnswers } from "../../protocol/rpc.ts";
@@ -32,7 +32,9 @@ export class PendingOperations {
     return this.#options.applied();
   }
 
-  /** Whether a majority holds the entry, as far as this replica knows; only a leader knows it before it is committed. */
+  /**
+   * Whether the entry is known to be stored by a quorum. Before it is committed, only the leader can tell.
+   */
   replicated(index: number): boolean {
     const { id, raft, store } = this.#options;
     const { status } = raft;
@@ -43,7 +45,7 @@ export class PendingOperations {
     );
   }
 
-  /** The latest attempt under this id, as far as the caller may know of it. */
+  /** Returns the latest pending operation with this ID that the caller is allowed to see. */
   operation(operation_id: string, by: Caller | undefined, offset = 0): OperationView | undefined {
     let latest: OperationView | undefined;
     for (const operation of this.operations(0, by, offset))
@@ -51,7 +53,10 @@ export class PendingOperations {
     return latest;
   }
 
-  /** Operations after log index `after`, in the order of the log. `offset` is that of the feed. */
+  /**
+   * Yields the pending operations after index `after`, in log order. `offset` is the amount that the feed
+   * adds to log indexes after an import.
+   */
   *operations(after: number, by: Caller | undefined, offset = 0): Iterable<OperationView> {
     const { store, applied } = this.#options;
     const end = store.log.lastIndex + 1;
@@ -70,7 +75,7 @@ export class PendingOperations {
   }
 }
 
-/** The answer of the state machine, with pending operations added. */
+/** Runs a query against the state machine, and merges pending operations into the result. */
 export function answerWithPending(
   stateMachine: StateMachine,
   tail: PendingOperations,

@@ -1,6 +1,6 @@
 /**
- * Finds changes of tokens that are in this replica's log and not applied yet. Such a change may be committed already, so a router must not
- * take this replica's table for the newest.
+ * Finds token changes that are in this replica's log but haven't been applied yet. They may already be
+ * committed, so routers must not treat this replica's token table as current.
  */
 
 import { changesTokens } from "../../state-machine/index.ts";
@@ -10,7 +10,10 @@ const PIECE_BYTES = 1024 * 1024;
 
 export class PendingTokens {
   readonly #store: Store;
-  /** The last entry that was searched. Routers ask many times a second during an election, while the log stands still. */
+  /**
+   * The last entry that we have scanned. This avoids rescanning an unchanged log during an election, when
+   * routers poll many times a second.
+   */
   #searched: { readonly index: number; readonly term: number } | undefined;
   #found = 0;
 
@@ -18,7 +21,7 @@ export class PendingTokens {
     this.#store = store;
   }
 
-  /** The index of the last such change after the entry `applied`; 0 if there is none. */
+  /** Returns the index of the last token change after `applied`, or 0 if there is none. */
   lastAfter(applied: number): number {
     const { log } = this.#store;
     if (this.#searched !== undefined && log.termAt(this.#searched.index) !== this.#searched.term)

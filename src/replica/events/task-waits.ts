@@ -1,4 +1,4 @@
-/** Reads that wait until a task has ended, or one of several. */
+/** Implements long polls that wait for a task, or any of several tasks, to finish. */
 
 import type { Declined, Query, QueryAnswers, Read } from "../../protocol/rpc.ts";
 import { hasEnded, type StateMachine } from "../../state-machine/index.ts";
@@ -6,9 +6,15 @@ import { maySee } from "../../state-machine/owners.ts";
 import type { LeadershipState } from "../consensus/leadership.ts";
 import { type ClientSlots, noFreeSlot, type WaitEnd } from "./client-slots.ts";
 
-/** The ids of all waiting reads are in memory, here and in their routers: together about 250 bytes each. */
+/**
+ * The maximum number of task IDs that all long polls can watch. Each uses about 250 bytes of memory across
+ * the replica and the router.
+ */
 export const WATCHED_IDS_MAX = 40_000;
-/** When too many ids are watched, a read returns after this time, and its client asks again. */
+/**
+ * Once that limit is reached, a wait for several tasks returns after this delay, so its client falls back to
+ * polling.
+ */
 const WAIT_AT_CAPACITY_MS = 1_000;
 
 interface Waiting {
@@ -21,7 +27,10 @@ export class TaskWaits {
   readonly #stateMachine: () => StateMachine;
   readonly #waiting = new Set<Waiting>();
   #ids = 0;
-  /** The state that reports ended tasks: it may be rebuilt, or replaced by a snapshot. */
+  /**
+   * The state machine that we are subscribed to. We must resubscribe if it is rebuilt or replaced by a
+   * snapshot.
+   */
   #watched: StateMachine | undefined;
 
   constructor(slots: ClientSlots, stateMachine: () => StateMachine) {
@@ -44,12 +53,12 @@ export class TaskWaits {
     });
   }
 
-  /** Entries have been applied. */
+  /** Resubscribes if the state machine has been replaced. Call it after applying entries. */
   applied(): void {
     if (this.#waiting.size > 0) this.#watch();
   }
 
-  /** Each read checks whether it should go on waiting. */
+  /** Wakes every waiting read, so that it rechecks whether to keep waiting. */
   wakeAll(): void {
     for (const { wake } of this.#waiting) wake();
   }
@@ -65,7 +74,7 @@ export class TaskWaits {
   }
 }
 
-/** The parts of a replica that a wait depends on. They change while it lasts. */
+/** The replica state that a wait depends on. These values can change during the wait. */
 interface Replica {
   readonly closed: boolean;
   readonly leadership: LeadershipState;
@@ -73,7 +82,10 @@ interface Replica {
   readonly taskWaits: TaskWaits;
 }
 
-/** The ids that the query waits for; undefined if it has its answer. Waiting for another owner's task would reveal that it exists. */
+/**
+ * Returns the task IDs to wait for, or undefined if the query can return now. We never wait for another
+ * owner's task, because that would reveal that it exists.
+ */
 function awaitedIds(stateMachine: StateMachine, query: Query): readonly string[] | undefined {
   if (query.type === "task") {
     const task = stateMachine.task(query.task_id);
@@ -84,7 +96,10 @@ function awaitedIds(stateMachine: StateMachine, query: Query): readonly string[]
   return more ? undefined : query.task_ids;
 }
 
-/** Waits until a task has ended, or the time is over. Returns why the read cannot wait here any longer. */
+/**
+ * Waits until a queried task finishes or `wait_ms` elapses. Returns `Declined` if this replica can't continue
+ * the wait.
+ */
 export async function untilTaskEnded(
   replica: Replica,
   { query, consistency, wait_ms = 0 }: Read,
@@ -92,7 +107,8 @@ export async function untilTaskEnded(
   const until = Date.now() + wait_ms;
   for (let left_ms = wait_ms; left_ms > 0; left_ms = until - Date.now()) {
     if (replica.closed) return { type: "stopped" };
-    // A replica without a leader would not learn that the task has ended: the router asks another one.
+    // Without a leader, we would never learn that the task has finished, so have the router try another
+    // replica.
     if (consistency !== "stale" && replica.leadership.leader === undefined)
       return replica.leadership.notLeader();
     const task_ids = awaitedIds(replica.stateMachine, query);

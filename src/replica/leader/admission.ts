@@ -1,4 +1,4 @@
-/** Which commands are refused before they are appended: they have no effect. */
+/** Admission control: the checks that reject a command before it is appended to the log. */
 
 import type { Configuration } from "../../config/configuration.ts";
 import type { Unavailable } from "../../protocol/rpc.ts";
@@ -11,7 +11,7 @@ import type { Checkpoints } from "../snapshot/checkpoints.ts";
 import { BYTES_PER_CHARACTER } from "../storage/record-cache.ts";
 import type { Store } from "../storage/store.ts";
 
-/** Any replica may make this check, not only the leader. */
+/** Rejects a command that this release doesn't support. Followers can run this check too. */
 export function unknownVersion(command: Command): Unavailable | undefined {
   if (isKnownCommand(command)) return undefined;
   const detail = `this replica runs an older release than the router, and doesn't support version ${command.v} of ${command.type}: upgrade it`;
@@ -19,12 +19,14 @@ export function unknownVersion(command: Command): Unavailable | undefined {
 }
 
 /**
- * The command with the newest rules that all replicas know. During a deployment some run older code, and would stop at a
- * command with newer rules.
+ * Tags a command with the newest state machine version that the cluster can use, or declines it if it needs a
+ * newer one. During a deployment, some replicas still run the old release, and would halt on a version that
+ * they don't support.
  *
- * @param known by all replicas, as far as this one has heard
- * @param applied the newest rules of an entry that was applied: a replica that does not know them has stopped already
- * @param founded the rules of the code that founded the group
+ * @param known The newest version that all replicas are known to support.
+ * @param applied The newest version that has been applied. Any replica that doesn't support it has already
+ *   halted.
+ * @param founded The version that the cluster was bootstrapped with.
  */
 export function versioned(
   command: Command,
@@ -32,7 +34,8 @@ export function versioned(
   applied: number,
   founded?: number,
 ): Command | Unavailable {
-  // The leader has just asked every member (`membership/finalize.ts`).
+  // This command finalizes an upgrade, and the leader has just checked every member's version (see
+  // `membership/finalize.ts`).
   if (command.type === "adopt-rules") return command;
   const allowed = allowedRules(founded, applied);
   if (command.v > allowed) {
@@ -46,7 +49,7 @@ export function versioned(
   return { type: "unavailable", code: "version-unknown", detail, retry_after_ms: 1000 };
 }
 
-/** Memory and storage that the state takes. */
+/** Returns how much memory and storage the state uses. */
 export function usageOf(store: Store, checkpoints: Checkpoints, { queueBytes }: StateMachine): RecordLimits {
   return {
     memory_bytes: store.records.memoryBytes + queueBytes + checkpoints.pendingBytes * BYTES_PER_CHARACTER,
@@ -54,7 +57,7 @@ export function usageOf(store: Store, checkpoints: Checkpoints, { queueBytes }: 
   };
 }
 
-/** Refuses commands of clients while the state or the log is full. */
+/** Rejects client commands while the state or the log is full. */
 export class Admission {
   readonly #configuration: Configuration;
   readonly #store: Store;
@@ -70,7 +73,9 @@ export class Admission {
     this.#limits = recordLimits(configuration);
   }
 
-  /** Why no command may create anything; undefined if commands may. */
+  /**
+   * An error message if the state has reached its memory or storage limit, so that no records may be created.
+   */
   get stateFull(): string | undefined {
     const { memory_bytes, database_bytes } = usageOf(
       this.#store,
@@ -85,7 +90,7 @@ export class Admission {
     return undefined;
   }
 
-  /** Why no command of a client may be appended; undefined if commands may. */
+  /** An error message if the log is full, so that no client commands may be appended. */
   get logFull(): string | undefined {
     const { max_log_entries } = this.#configuration;
     const { entriesSinceCheckpoint: entries } = this.#checkpoints;
@@ -93,7 +98,10 @@ export class Admission {
     return `${entries} log entries are waiting for a checkpoint, and the limit is ${max_log_entries}`;
   }
 
-  /** Marks the leader's own command if it must open no tasks. The retry of a graph goes on in such commands. */
+  /**
+   * Sets `full` on an `advance-tasks` command if there is no capacity for more open tasks. It needs this
+   * because it can reopen tasks when it continues a pipeline's retry.
+   */
   limited(body: CommandBody): CommandBody {
     if (body.type !== "advance-tasks") return body;
     const { max_backlog, max_backlog_bytes } = this.#configuration;

@@ -1,7 +1,7 @@
 /**
- * Commands that the state machine has recently failed to apply. For each, all replicas rebuild their state, which takes as long as
- * a start. So that a client that repeats such a command does not block the group, the leader refuses its type for some seconds after
- * several failures.
+ * A circuit breaker for commands that make the state machine throw. Each failure forces all replicas to
+ * rebuild their state, which takes as long as a restart, so a client that kept retrying could block the
+ * cluster. After several failures, the leader therefore rejects that command type for a few seconds.
  */
 
 import type { LogEntry } from "../../protocol/codec.ts";
@@ -13,7 +13,7 @@ const WITHIN_MS = 60_000;
 const PAUSE_MS = 10_000;
 
 export class FailingCommands {
-  /** When the newest failures were, by type. */
+  /** The times of the most recent failures of each command type. */
   readonly #failures = new Map<Command["type"], readonly number[]>();
 
   add(type: Command["type"], now: number): void {

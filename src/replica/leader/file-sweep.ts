@@ -1,6 +1,7 @@
 /**
- * Deletes the objects of deleted files. The log has the decision before the store is asked, and keeps the record until the store has
- * answered. So any later leader continues, and a former one that is still at it does no harm.
+ * Removes deleted files from the file store. The deletion is committed to the log first, and the file's
+ * record is kept until the store confirms it. A new leader can therefore resume the sweep, and it is harmless
+ * if the old one is still running it.
  */
 import { NO_STORE } from "../../files/index.ts";
 import { deleteParts } from "../../files/parts.ts";
@@ -13,14 +14,18 @@ export const SWEPT_FILES_MAX = 20;
 const ERROR_LENGTH_MAX = 200;
 
 /**
- * Whether an earlier sweep has deleted the file's objects, so that this one only looks for late parts. A cluster that has grown from
- * one host since then may have no store to look in.
+ * Whether an earlier sweep already deleted the file's objects, so that this one is only checking for parts
+ * that arrived late. If the cluster has since grown from a single host, it may no longer have a store to
+ * check.
  */
 function wasEmptied({ due, closed_at = 0, undeleted }: FileRecord): boolean {
   return !undeleted && due === closed_at + SETTLED_AFTER_MS;
 }
 
-/** Never rejects. One file at a time, so that calls to peers keep their share of an object's six connections. */
+/**
+ * Deletes the files' objects, and returns the command that records the results. Never rejects. Files are
+ * processed one at a time, to leave enough of the Durable Object's six connections for calls to peers.
+ */
 export async function sweep(
   store: FileStore | undefined,
   due: readonly FileRecord[],

@@ -1,9 +1,10 @@
 /**
- * What a replica does only while it leads. It hears workers' heartbeats and proposes what follows when they stop, holds pulls
- * until there is a task, tells waiting workers of new tasks, refuses commands that do not fit, and proposes what falls due.
+ * The leader's duties beyond Raft. It tracks worker heartbeats and expires workers that stop sending them,
+ * holds pulls until a task is available, notifies waiting workers, enforces capacity limits, and runs
+ * scheduled jobs.
  *
- * Created when the first entry of the term is applied, closed when the term ends. All of it is in memory: after a change of
- * leader the timeouts of all workers and leases start again.
+ * A `Leader` is created when the term's first entry is applied, and closed when the replica steps down. Its
+ * state is only in memory, so all worker and lease timeouts restart after a leader change.
  */
 
 import type { Configuration } from "../../config/configuration.ts";
@@ -39,14 +40,23 @@ import { SLICE_TASKS, TIMED_JOBS, type TimedJob } from "./timed-jobs.ts";
 import type { WorkNotifier } from "./work-notifications.ts";
 import { WorkerLiveness } from "./worker-liveness.ts";
 
-/** The longest backoff of a task, with its jitter. */
+/** The maximum retry backoff for a task, including jitter. */
 const RETRY_MS_MAX = 1.2 * BACKOFF_MAX_MS;
-/** A maintenance command pauses this long after the state machine failed to apply it, because the next one would fail too. */
+/**
+ * How long to wait before retrying a maintenance command that the state machine failed to apply, since an
+ * immediate retry would fail too.
+ */
 const FAILED_PAUSE_MS = 60_000;
 const MAKE_ROOM_EVERY_MS = 1_000;
-/** Later jobs are left to the alarm, because a timer keeps the replica in memory. */
+/**
+ * Jobs that are further away than this use the alarm instead of a timer, which would keep the replica in
+ * memory.
+ */
 const TIMER_MS_MAX = 10_000;
-/** A pull waits for at most this share of a lease period, because only the next one shows that an idle worker is alive. */
+/**
+ * The maximum wait for a pull, as a fraction of the lease period. An idle worker has to pull again within
+ * that period to show that it is alive.
+ */
 const PULL_LEASE_SHARE = 0.85;
 
 export interface LeaderOptions {
@@ -61,9 +71,9 @@ export interface LeaderOptions {
   readonly failingCommands: FailingCommands;
   readonly notifier: WorkNotifier;
   readonly alarm: WakeAlarm;
-  /** The log's time, in which leases and the waits of pulls are measured. */
+  /** Returns the current log time, which is used for lease and pull timeouts. */
   readonly now: () => number;
-  /** Runs `input` as an event of the replica. */
+  /** Runs `input` as one event in the replica's engine. */
   readonly event: (input: () => void) => void;
 }
 
@@ -72,15 +82,15 @@ export class Leader {
   readonly #admission: Admission;
   readonly #pulls: Pulls;
   #liveness: WorkerLiveness;
-  /** The state that liveness is measured on. */
+  /** The state machine instance that `#liveness` was created for. */
   #stateMachine: StateMachine;
-  /** Entries applied by the last {@link tick}. */
+  /** The applied index as of the last {@link tick}. */
   #tickedIndex = 0;
-  /** Maintenance commands that are proposed and not answered: one of each type at a time. */
+  /** The types of maintenance command that are in flight. We allow only one of each type at a time. */
   readonly #inProgress = new Set<CommandBody["type"]>();
-  /** Maintenance commands that must not be proposed before this instant. */
+  /** The earliest time at which each failed maintenance command may be retried. */
   readonly #pausedUntil = new Map<CommandBody["type"], number>();
-  /** When the last delayed task fell due, or will. */
+  /** When the latest delayed task that we are staying awake for becomes due. It may be in the past. */
   #retryDue = Number.NEGATIVE_INFINITY;
   #madeRoomAt = Number.NEGATIVE_INFINITY;
   #closed = false;
@@ -100,7 +110,10 @@ export class Leader {
     });
   }
 
-  /** The group must not become idle while a worker proves or waits, or while one may be gone, because timeouts would stop. */
+  /**
+   * Whether the cluster must stay awake. Going idle suspends timeouts, so we can't do that while a worker is
+   * proving, has a pending pull or may have died.
+   */
   get isBusy(): boolean {
     const { applier, notifier } = this.#options;
     const { counts } = applier.stateMachine;
@@ -114,7 +127,10 @@ export class Leader {
     );
   }
 
-  /** A worker waits on a socket, and a task can be given to it soon: when its pause or that of the task is over. */
+  /**
+   * Whether we will soon need to notify a worker over its socket, because its pause or a task's backoff is
+   * about to expire.
+   */
   get #notifiesSoon(): boolean {
     const { applier, notifier, raft } = this.#options;
     const { stateMachine } = applier;
@@ -125,14 +141,14 @@ export class Leader {
     return stateMachine.workerPauses(time) || time <= this.#retryDue;
   }
 
-  /** Workers were silent while the group was idle: the timeout of each starts again. */
+  /** Restarts all worker timeouts, for example after an idle period in which workers sent no heartbeats. */
   restartLiveness(): void {
     this.#stateMachine = this.#options.applier.stateMachine;
     const { configuration, now } = this.#options;
     this.#liveness = new WorkerLiveness(this.#stateMachine, configuration.lease_ms, now());
   }
 
-  /** Why a client's command is not appended; it has no effect then. */
+  /** Returns the reason to reject a client's command before appending it, if any. */
   refusal(command: Command): Declined | undefined {
     const { applier, failingCommands, members, leadership, now, event } = this.#options;
     const refusal =
@@ -152,8 +168,8 @@ export class Leader {
   }
 
   /**
-   * Proposes the start of the prefetched tasks that a heartbeat lists; undefined if there are none. The heartbeat is answered
-   * afterwards.
+   * Proposes starting the prefetched tasks that a heartbeat reports as proving, or returns undefined if there
+   * are none. Await this before responding to the heartbeat.
    */
   startProofs(heartbeat: WorkerHeartbeat): Promise<ProposeAnswer> | undefined {
     const command = this.#liveness.starts(heartbeat);
@@ -170,7 +186,10 @@ export class Leader {
     return this.#withLeaseExpiry(answer);
   }
 
-  /** A completion may ask for further tasks. If their inputs do not fit in memory, it is proposed without them, and the worker pulls later. */
+  /**
+   * Proposes a client's command. A completion may also request new tasks. If there isn't enough memory for
+   * their inputs, we drop that part, and the worker pulls them later.
+   */
   propose(command: Command, timeouts: ProposeTimeouts): Promise<ProposeAnswer> {
     const { proposals } = this.#options;
     if (command.type === "fail-lease")
@@ -182,7 +201,10 @@ export class Leader {
     return this.#pulls.withMemoryFor(command.next.max, proposals.propose(command, timeouts));
   }
 
-  /** A worker that asks for new tasks together with a proof is alive, although it sends no pulls. */
+  /**
+   * Adds lease expiries to a command's response. A completion that requests new tasks also counts as a sign
+   * of life, since the worker sends it instead of a pull.
+   */
   answered(command: Command, answer: ProposeAnswer): ProposeAnswer {
     if (command.type === "complete-lease" && command.next !== undefined)
       this.#liveness.pulled(
@@ -194,7 +216,7 @@ export class Leader {
     return this.#withLeaseExpiry(answer);
   }
 
-  /** Adds to each lease in an answer until when its worker holds it, and the advice on when to start it. */
+  /** Adds the expiry time, and advice on when to start proving, to each lease in a response. */
   #withLeaseExpiry(answer: ProposeAnswer): ProposeAnswer {
     if (answer.type !== "applied" || !("leases" in answer.outcome)) return answer;
     const now = this.#options.now();
@@ -205,7 +227,9 @@ export class Leader {
     return { ...answer, outcome: { ...answer.outcome, leases } };
   }
 
-  /** Adds the progress that workers have reported, and when they were last heard. */
+  /**
+   * Adds what only the leader knows to a query result: proof progress, and when each worker was last seen.
+   */
   withLiveness({ type }: Query, answer: QueryAnswers[Query["type"]]): QueryAnswers[Query["type"]] {
     if (answer === null) return answer;
     if (type === "task") return this.#withProgress(answer as TaskView);
@@ -227,7 +251,7 @@ export class Leader {
     if (worker.state === "dead") return worker;
     const { notifier, now } = this.#options;
     const { progress = {}, ...heard } = this.#liveness.observed(worker.worker_id, now());
-    // The view has only the leases that the caller may see.
+    // Include progress only for the leases in the view, which is already filtered to what the caller may see.
     const leases = new Set(worker.leases);
     const shown = Object.entries(progress).filter(([name]) => leases.has(name));
     const observed = {
@@ -245,11 +269,11 @@ export class Leader {
     return progress === undefined ? task : { ...task, progress };
   }
 
-  /** Must be called after every event of an active group. */
+  /** Runs any leader work that is due. Call it after every event while the cluster is awake. */
   tick(): void {
     const { applier, raft, alarm, notifier, now } = this.#options;
     const { stateMachine, index } = applier;
-    // The state was rebuilt, or replaced by another replica's.
+    // The state machine has been rebuilt, or replaced by a snapshot.
     if (stateMachine !== this.#stateMachine) this.restartLiveness();
     const hasApplied = index > this.#tickedIndex;
     this.#tickedIndex = index;
@@ -261,7 +285,7 @@ export class Leader {
     notifier.notify(stateMachine, raft.entryTime);
   }
 
-  /** When {@link tick} has something to do, should no event come before. */
+  /** When {@link tick} next needs to run, if no other event arrives first. */
   get nextDue(): number | undefined {
     const never = Number.POSITIVE_INFINITY;
     const soon = this.#options.raft.entryTime + TIMER_MS_MAX;
@@ -270,7 +294,7 @@ export class Leader {
     return due === never ? undefined : due;
   }
 
-  /** A worker that holds a socket open is alive. */
+  /** Proposes any worker and lease timeouts that are due. A worker with an open socket counts as alive. */
   #expireWorkers(): void {
     const now = this.#options.now();
     const { nextDue } = this.#liveness;
@@ -311,7 +335,10 @@ export class Leader {
     }
   }
 
-  /** Appends an entry because the state is full: applying any entry deletes the records that have expired. */
+  /**
+   * Tries to free space when the state is full. Applying any entry deletes expired records, so we just append
+   * one.
+   */
   #makeRoom(): void {
     const now = this.#options.now();
     if (now < this.#madeRoomAt + MAKE_ROOM_EVERY_MS) return;
@@ -326,10 +353,11 @@ export class Leader {
     void this.#proposeBody(this.#admission.limited(body)).then(async (answer) => {
       if (answer.type === "applied") await nextTurn();
       this.#inProgress.delete(type);
-      // What was declined is proposed again after the next event.
+      // If the command was declined, a later tick proposes it again.
       if (answer.type !== "applied") return;
       if (answer.outcome.type === "refused") this.#pausedUntil.set(type, now + FAILED_PAUSE_MS);
-      // The tick that saw this entry could not propose the next slice yet.
+      // Force another tick. The one that followed this entry couldn't propose the next slice, because this
+      // one was still marked as in flight.
       this.#tickedIndex = 0;
       this.#options.event(() => {});
     });
@@ -340,7 +368,10 @@ export class Leader {
     this.#pulls.close(answer);
   }
 
-  /** The answers do not matter: what is still due is proposed again. */
+  /**
+   * Proposes commands without waiting for the results. If one fails, it is still due and will be proposed
+   * again.
+   */
   #proposeAll(bodies: readonly CommandBody[]): void {
     for (const body of bodies) void this.#proposeBody(body);
   }

@@ -1,6 +1,6 @@
 /**
- * Pulls of workers. A pull is answered with a grant if there is a task for it. Otherwise it is held in the leader's memory
- * until there is one, so that waiting costs no log entry.
+ * Handles workers' requests for tasks ("pulls"). If a task is available, we propose a grant. Otherwise the
+ * pull waits in the leader's memory, which costs no log entry.
  */
 
 import { type Declined, newNonce, type Pull } from "../../protocol/rpc.ts";
@@ -13,17 +13,22 @@ import type { ProposeAnswer } from "../consensus/proposal-queue.ts";
 import { type WaitingPull, WaitingPulls } from "./waiting-pulls.ts";
 
 const PULLS_WAITING_MAX = 10_000;
-/** One event offers the due tasks of a circuit to at most so many workers that do not take one. */
+/**
+ * The maximum number of workers that may pass on a circuit's tasks before we stop offering them in this
+ * event.
+ */
 const FAILED_OFFERS_MAX = 16;
 
 export interface PullsOptions {
-  /** The term in which this replica leads. */
+  /** The leader's term. */
   readonly term: number;
-  /** A task is due by the time of entries: it may be ahead of this replica's clock. */
+  /**
+   * Provides the log time, which determines whether a task is due. It may be ahead of this replica's clock.
+   */
   readonly raft: Pick<Raft<Command>, "entryTime">;
   readonly applier: Pick<Applier, "stateMachine" | "index">;
   readonly propose: (command: Command) => Promise<ProposeAnswer>;
-  /** Asks for {@link Pulls.offerAll} in an event of its own. */
+  /** Triggers a new engine event, which calls {@link Pulls.offerAll}. */
   readonly wake: () => void;
 }
 
@@ -32,15 +37,18 @@ export class Pulls {
   readonly #waiting = new WaitingPulls();
   /** Workers with waiting pulls whose record or leases have changed. */
   #changed = new Set<string>();
-  /** Grants that are proposed and not yet applied. */
+  /** The number of grants that have been proposed but not yet applied. */
   #granting = 0;
-  /** An upper bound of the inputs that the proposed grants will read. `#deferred` has the grants that wait for memory. */
+  /**
+   * An upper bound on the size of the inputs that in-flight grants will load. Grants that don't fit wait in
+   * `#deferred`.
+   */
   #granting_bytes = 0;
   readonly #deferred: (() => void)[] = [];
   /** The number of tasks of each circuit that the proposed grants may take. */
   readonly #reserved = new Map<string, number>();
   #closed_with: Declined | undefined;
-  /** The state that reports changed workers. */
+  /** The state machine whose worker changes we are subscribed to. */
   #watched: StateMachine | undefined;
   #unwatch: (() => void) | undefined;
 
@@ -56,7 +64,7 @@ export class Pulls {
     return this.#waiting.size > 0 || this.#granting > 0;
   }
 
-  /** When the first pull times out, or a task falls due that a waiting worker could take. */
+  /** The next time at which a pull times out, or a task becomes due while a worker is waiting. */
   get nextDue(): number | undefined {
     const { firstEnd, circuits } = this.#waiting;
     const task = circuits.length > 0 ? this.#stateMachine.nextDue : undefined;
@@ -68,7 +76,10 @@ export class Pulls {
     return new Promise((answer) => this.#offer({ pull, until: now + wait_ms, answer }, now));
   }
 
-  /** Grants tasks to waiting pulls, and ends those that have timed out. Called after entries were applied or time has passed. */
+  /**
+   * Grants tasks to waiting pulls, and responds to those that have timed out. Call it after entries are
+   * applied or time passes.
+   */
   offerAll(now: number): void {
     if (this.#waiting.size === 0) return;
     this.#watchWorkers();
@@ -85,7 +96,7 @@ export class Pulls {
     for (const waiting of this.#waiting.takeAll()) waiting.answer(answer);
   }
 
-  /** The state may have been rebuilt since the last time. */
+  /** Subscribes to worker changes, and resubscribes if the state machine has been rebuilt. */
   #watchWorkers(): void {
     const stateMachine = this.#stateMachine;
     if (stateMachine === this.#watched) return;
@@ -102,7 +113,8 @@ export class Pulls {
   #offerTasks(circuit: string, now: number): void {
     if (this.#allReserved(circuit)) return;
     const cheapest = this.#waiting.cheapestFor(circuit);
-    // The cheapest workers are the same with each event, so the others need a turn of their own.
+    // Every event tries the same cheapest workers first. If too many of them pass, fall back to round-robin
+    // order so that the others aren't starved.
     if (cheapest === undefined || !this.#offerAmong(cheapest, circuit, now))
       this.#offerAmong(this.#waiting.workersFor(circuit), circuit, now);
   }
@@ -112,7 +124,7 @@ export class Pulls {
     let failed_offers = 0;
     let first: string | undefined;
     for (const worker_id of workers) {
-      // A worker that keeps waiting is put at the end of the list, and would be visited again.
+      // A worker that keeps waiting moves to the end of the list, so stop once we have wrapped around.
       if (worker_id === first || this.#allReserved(circuit)) return true;
       if (failed_offers === FAILED_OFFERS_MAX) return false;
       if (this.#offerTo(worker_id, now)) continue;
@@ -131,7 +143,7 @@ export class Pulls {
     return newest === undefined || this.#offer(newest, now);
   }
 
-  /** Answers a pull, or proposes a grant whose outcome will answer it. False if the pull has to wait. */
+  /** Responds to a pull, or proposes a grant for it. Returns false if it has to keep waiting. */
   #offer(waiting: WaitingPull, now: number): boolean {
     const { worker_id, boot_id, max, change_ms } = waiting.pull;
     const stateMachine = this.#stateMachine;
@@ -158,7 +170,11 @@ export class Pulls {
     return true;
   }
 
-  /** @param circuits of which the worker could take a task */
+  /**
+   * Parks a pull until a task is available.
+   *
+   * @param circuits The circuits whose tasks the worker can accept right now.
+   */
   #wait(waiting: WaitingPull, circuits: readonly string[]): void {
     const { worker_id } = waiting.pull;
     this.#waiting.add(waiting);
@@ -173,10 +189,12 @@ export class Pulls {
   async #grant(waiting: WaitingPull, circuits: readonly string[], now: number): Promise<void> {
     const { pull, until } = waiting;
     const { command_id, worker_id, boot_id, max, change_ms } = pull;
-    // Until the grant is applied, the worker's other pulls would ask for the same slot.
+    // Stop offering tasks to this worker until the grant is applied, or its other pulls would compete for the
+    // same slot.
     this.#waiting.setCircuits(worker_id, []);
     this.#reserve(circuits, max);
-    // Refusals go through the log as well: only the applied state knows that a worker is unknown.
+    // Even a pull that will be rejected goes through the log, because only applying it can confirm that the
+    // worker is unknown.
     const answer = await this.#proposeWithinMemory(
       max,
       commandOf(
@@ -189,13 +207,17 @@ export class Pulls {
       answer.type === "applied" && answer.outcome.type === "granted" && answer.outcome.leases.length === 0;
     if (!empty || until <= now) waiting.answer(answer);
     else if (this.#closed_with !== undefined) waiting.answer(this.#closed_with);
-    // Another worker got the task. A command with the same id would be given the same empty answer.
+    // Another worker got the task, so keep waiting. Use a new command ID, because the old one would replay
+    // the empty result.
     else this.#wait({ ...waiting, pull: { ...pull, command_id: crypto.randomUUID() } }, []);
     this.#markChanged(worker_id);
     if (this.#waiting.size > 0) this.#options.wake();
   }
 
-  /** The grants of one batch have all their inputs in memory at once, so large ones take turns. */
+  /**
+   * Proposes a grant once there is enough memory for it. All grants in a batch load their inputs at the same
+   * time, so large ones have to be serialized.
+   */
   async #proposeWithinMemory(tasks: number, grant: Command): Promise<ProposeAnswer> {
     const deferred = this.isFull;
     while (this.isFull) await new Promise<void>((resume) => this.#deferred.push(resume));
@@ -205,12 +227,12 @@ export class Pulls {
     return answer;
   }
 
-  /** The grants under way may read as many inputs as memory holds. */
+  /** Whether in-flight grants have used up the memory budget for inputs. */
   get isFull(): boolean {
     return this.#granting_bytes >= GRANT_BYTES;
   }
 
-  /** Counts the inputs of so many tasks until a command that grants them is answered. */
+  /** Reserves memory for the inputs of `tasks` tasks until the command that grants them completes. */
   async withMemoryFor(tasks: number, proposed: Promise<ProposeAnswer>): Promise<ProposeAnswer> {
     const bytes = Math.min(GRANT_BYTES, tasks * this.#stateMachine.inputBytesMax);
     this.#granting_bytes += bytes;
@@ -225,7 +247,7 @@ export class Pulls {
     return due <= (this.#reserved.get(circuit) ?? 0);
   }
 
-  /** @param tasks negative when the grant was applied */
+  /** Reserves tasks for an in-flight grant. Pass a negative count to release them. */
   #reserve(circuits: readonly string[], tasks: number): void {
     this.#granting += Math.sign(tasks);
     for (const circuit of circuits) {

@@ -1,26 +1,31 @@
 /**
- * What the leader does because time has passed. The leader's timer and the alarm of an idle group both follow from this list, so a
- * job that is listed here cannot be missed.
+ * The leader's scheduled jobs. Both the leader's timer and the alarm that wakes an idle cluster are derived
+ * from this list, so adding a job here is enough to make sure that it runs.
  */
 import type { Configuration } from "../../config/configuration.ts";
 import { fileStoreOf } from "../../files/index.ts";
 import type { CommandBody, StateMachine } from "../../state-machine/index.ts";
 import { SWEPT_FILES_MAX, sweep } from "./file-sweep.ts";
 
-/** The most tasks that one entry advances or deletes. */
+/** The maximum number of tasks that one entry advances or deletes. */
 export const SLICE_TASKS = 200;
-/** A task may outlast its retention by this much, so that an idle group wakes for many tasks at once and not for each. */
+/**
+ * How long a task may be kept past its retention period, so that an idle cluster can delete many tasks in one
+ * wake-up.
+ */
 const PRUNE_LATE_MS_MAX = 180_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A job that the leader runs when it is due. Its times are those of log entries. */
+/** A job that the leader runs when it is due. All times are in log time. */
 export interface TimedJob {
   readonly type: CommandBody["type"];
   /** When the job must run, even if the group has to wake for it. */
   dueAt(state: StateMachine, configuration: Configuration): number;
-  /** Whether the job may run before it is due, along with entries that are written anyway. */
+  /** Whether the job may run early, when the cluster is writing entries anyway. */
   mayRun?(state: StateMachine, configuration: Configuration, time: number): boolean;
-  /** The command to propose, if the job is still due. The promise never rejects. */
+  /**
+   * Returns the command to propose, or resolves to undefined to skip this run. The promise must never reject.
+   */
   run(
     state: StateMachine,
     configuration: Configuration,
@@ -28,11 +33,14 @@ export interface TimedJob {
   ): CommandBody | Promise<CommandBody | undefined>;
 }
 
-/** The job pauses while the host's file names a longer retention than the host runs with. The file is read before each deletion. */
+/**
+ * Wraps a deletion job so that it pauses if an operator has increased the retention in variables.json but
+ * hasn't restarted the host yet. We reread the file before each deletion.
+ */
 function unlessKept(kept: "keeps_tasks" | "keeps_events", job: TimedJob): TimedJob {
   function isPaused({ pending }: Configuration): boolean {
     if (pending?.last[kept] !== true) return false;
-    // The edit may be taken back.
+    // Reread the file, in case the edit has been reverted.
     void pending.read();
     return true;
   }
@@ -71,7 +79,8 @@ export const TIMED_JOBS: readonly TimedJob[] = [
     run: (_, { log_tail_ms }, time) => ({ type: "purge-copies", erased_by: time - log_tail_ms }),
   },
   unlessKept("keeps_events", {
-    // A new event replaces the oldest one. More must go only after EVENT_RETENTION was lowered.
+    // Each new event already evicts the oldest one, so this job is needed only after EVENT_RETENTION is
+    // lowered.
     type: "forget-events",
     dueAt: () => NEVER,
     mayRun: ({ eventCount }, { event_retention }) => eventCount > (event_retention ?? NEVER),
@@ -90,7 +99,7 @@ export const TIMED_JOBS: readonly TimedJob[] = [
   },
 ];
 
-/** When the first job is due; undefined if none ever is. */
+/** Returns when the next job is due, or undefined if none is scheduled. */
 export function nextJobAt(state: StateMachine, configuration: Configuration): number | undefined {
   const at = Math.min(...TIMED_JOBS.map((job) => job.dueAt(state, configuration)));
   return at === NEVER ? undefined : at;

@@ -1,6 +1,6 @@
 /**
- * Pulls that wait for a task, by worker, and the workers among them that have a free slot, by circuit: a new task is only
- * offered to workers that could take it.
+ * Stores the pulls that are waiting for a task, grouped by worker. Workers with a free slot are also indexed
+ * by circuit, so that a new task is offered only to those that could accept it.
  */
 
 import type { Pull } from "../../protocol/rpc.ts";
@@ -14,20 +14,20 @@ export interface WaitingPull {
 }
 
 interface WaitingWorker {
-  /** The worker's pulls, the newest last. */
+  /** The worker's pulls, oldest first. */
   pulls: readonly WaitingPull[];
-  /** The circuits of which the worker could take a task. */
+  /** The circuits whose tasks the worker can accept right now. */
   circuits: readonly string[];
 }
 
 export class WaitingPulls {
   readonly #workers = new Map<string, WaitingWorker>();
-  /** Workers that could take a task of a circuit. The one that was offered a task last is the last. */
+  /** The available workers for each circuit, starting with the one that was least recently offered a task. */
   readonly #by_circuit = new Map<string, Set<string>>();
   /** When the first pull of each worker times out. */
   readonly #ends = new Deadlines();
   #size = 0;
-  /** Workers whose newest pull has `change_ms`. */
+  /** The number of workers whose latest pull includes circuit switching costs (`change_ms`). */
   #stating_costs = 0;
 
   get size(): number {
@@ -43,24 +43,30 @@ export class WaitingPulls {
     return this.#workers.keys();
   }
 
-  /** Circuits of which a waiting worker could take a task. */
+  /** The circuits that have at least one available worker. */
   get circuits(): readonly string[] {
     return [...this.#by_circuit.keys()];
   }
 
-  /** Returns the workers that wait for a circuit. Those that were not offered a task for the longest time come first. */
+  /**
+   * Returns the workers available for a circuit, starting with the one that was least recently offered a
+   * task.
+   */
   workersFor(circuit: string): Iterable<string> {
     return this.#by_circuit.get(circuit) ?? [];
   }
 
-  /** Returns these workers with those first that have the circuit's key and files; undefined if no worker states its costs. */
+  /**
+   * Returns the workers available for a circuit, sorted by switching cost, so that those that already have
+   * its key and files come first. Returns undefined if no worker reports costs.
+   */
   cheapestFor(circuit: string): Iterable<string> | undefined {
     if (this.#stating_costs === 0) return undefined;
     const costOf = (worker_id: string): number => this.of(worker_id).at(-1)?.pull.change_ms?.[circuit] ?? 0;
     return [...this.workersFor(circuit)].sort((a, b) => costOf(a) - costOf(b));
   }
 
-  /** Returns the pulls of a worker, the newest last. */
+  /** Returns a worker's pulls, oldest first. */
   of(worker_id: string): readonly WaitingPull[] {
     return this.#workers.get(worker_id)?.pulls ?? [];
   }
@@ -81,7 +87,7 @@ export class WaitingPulls {
       );
   }
 
-  /** The worker could take a task of these circuits, and is the last to be offered one. */
+  /** Sets the circuits whose tasks a worker can accept, and moves it to the back of their queues. */
   setCircuits(worker_id: string, circuits: readonly string[]): void {
     const worker = this.#workers.get(worker_id);
     if (worker === undefined) return;

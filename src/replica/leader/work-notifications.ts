@@ -1,7 +1,9 @@
 /**
- * WebSockets of workers that wait for a task: each is sent a message when there is a task that its worker could pull, and when
- * the list of registered circuits has changed. An open socket is a sign of life, and does not keep the group active. A replica that leads no longer closes its sockets, and the
- * workers connect to the new leader through the router.
+ * Manages the WebSockets of workers that are waiting for tasks. We notify a worker when there is a task that
+ * it could pull, or when the registered circuits change.
+ *
+ * An open socket counts as a sign of life, but doesn't keep the cluster awake. A replica closes its sockets
+ * when it loses leadership, and the workers reconnect to the new leader through the router.
  */
 import {
   bootSuperseded,
@@ -21,41 +23,58 @@ export interface WorkerSocket {
 export interface Listener {
   readonly worker_id: string;
   readonly boot_id: string;
-  /** The hash of the token that has opened the socket. */
+  /** The hash of the token that was used to open the socket. */
   readonly token?: string | undefined;
-  /** When that token expires. The table does not know that of a token of the variable. */
+  /**
+   * When that token expires. We store it here because the token table doesn't have the expiry of tokens from
+   * `TROIKA_TOKENS`.
+   */
   readonly expires_at?: number | undefined;
 }
 
 interface Connection extends Listener {
   readonly socket: WorkerSocket;
-  /** Older connections are notified first, so that a trickle of tasks leaves the other pools idle and they can end. */
+  /**
+   * The connection's sequence number. Older connections are notified first, so that under light load the
+   * other pools stay idle and can shut down.
+   */
   readonly number: number;
   /** When the worker was notified; undefined if it has pulled since. */
   notified_at?: number | undefined;
-  /** The costs that the worker stated in its last pull. */
+  /** The circuit switching costs from the worker's last pull. */
   change_ms?: ChangeCosts | undefined;
-  /** How many tasks it asked for then; undefined if its leases have changed since, because it may now ask for more. */
+  /**
+   * How many tasks the last pull requested. Cleared when the worker's leases change, because it may then
+   * request more.
+   */
   max?: number | undefined;
 }
 
 export const WORK = JSON.stringify({ type: "work" });
 export const CIRCUITS = JSON.stringify({ type: "circuits" });
-/** This message precedes the closing, because runtimes report a closed socket only when its connection ends, seconds later. */
+/**
+ * Sent just before closing a socket, because client runtimes may not report the close until the connection is
+ * torn down, seconds later.
+ */
 export const OVER = JSON.stringify({ type: "over" });
-/** This close code asks the worker to open its socket again, elsewhere or later. */
+/** The WebSocket close code that tells the worker to reconnect. */
 const TRY_AGAIN = 1013;
 const REPLACED = 4000;
 const HEAD_START_MS = 500;
-/** A pool pings every three seconds, an older one every ten. */
+/**
+ * How long a socket may go without a ping. Pools ping every three seconds, or every ten in older releases.
+ */
 const SILENT_MS = 60_000;
 const SILENCE_CHECK_MS = 10_000;
 
 export class WorkNotifier {
   readonly #connections = new Map<string, Connection>();
-  /** How many changes of the list of circuits the workers have been told about. */
+  /** The state machine's `circuitChanges` counter as of our last notification. */
   #circuitChanges = 0;
-  /** The workers that may have a free slot. A full one is left out until its record or leases change, so that it costs an event nothing. */
+  /**
+   * The workers that may have a free slot. A fully loaded worker is excluded until its record or leases
+   * change, so that we don't check it on every event.
+   */
   #maybeFree = new Set<string>();
   /** The workers whose records may have changed since their sockets were last checked. */
   #unchecked = new Set<string>();
@@ -63,13 +82,15 @@ export class WorkNotifier {
   #watched: StateMachine | undefined;
   #opened = 0;
 
-  /** Workers that should have a socket, and may have none. */
+  /** The workers that are expected to have a socket, but may be disconnected. */
   readonly #awaited = new Set<string>();
   #registrations = -1;
   #checkedAt = Number.NEGATIVE_INFINITY;
   readonly #pingedAt: (socket: WorkerSocket) => number | undefined;
 
-  /** @param pingedAt when the platform last answered a ping on this socket, by the wall clock */
+  /**
+   * @param pingedAt Returns the wall clock time at which the platform last responded to a ping on a socket.
+   */
   constructor(pingedAt: (socket: WorkerSocket) => number | undefined) {
     this.#pingedAt = pingedAt;
   }
@@ -86,7 +107,7 @@ export class WorkNotifier {
     return this.#connections.size > 0;
   }
 
-  /** A worker has one socket: a newer one replaces it. */
+  /** Registers a worker's socket, closing its previous one if it had any. */
   connected({ worker_id, boot_id, token, expires_at }: Listener, socket: WorkerSocket): void {
     const before = this.#connections.get(worker_id);
     if (before) end(before.socket, REPLACED, "the same worker opened another socket");
@@ -107,8 +128,11 @@ export class WorkNotifier {
   }
 
   /**
-   * Whether a worker lacks its socket and is not dead yet. The group must not become idle then, because the worker's timeout would stop.
-   * A new leader does not know who had a socket, so it awaits all pools. They announce phases, and poll if they can open none.
+   * Whether a worker that should have a socket is disconnected but not yet dead. If so, the cluster must stay
+   * awake to keep that worker's timeout running.
+   *
+   * A new leader doesn't know which workers had sockets, so it expects one from every pool. Pools are
+   * identified by their `phases` capability, and fall back to polling if they can't open a socket.
    */
   awaitsWorker(stateMachine: StateMachine): boolean {
     if (this.#registrations !== stateMachine.registrations) {
@@ -124,7 +148,10 @@ export class WorkNotifier {
     return false;
   }
 
-  /** A machine that vanishes closes no socket, but its pings end. */
+  /**
+   * Closes sockets whose pings have stopped or whose token has expired. A machine that loses power or network
+   * never closes its socket.
+   */
   #closeSilent(): void {
     const now = Date.now();
     if (Math.abs(now - this.#checkedAt) < SILENCE_CHECK_MS) return;
@@ -136,7 +163,10 @@ export class WorkNotifier {
     }
   }
 
-  /** An idle pool makes no request, so only the end of its socket tells it that its worker was removed or replaced, or its token has ended. */
+  /**
+   * Closes the sockets of workers that were removed or replaced, or whose token is no longer valid. An idle
+   * pool makes no requests, so this is its only way to find out.
+   */
   #closeRefused(stateMachine: StateMachine): void {
     if (stateMachine.tokens.index !== this.#tokenIndex) this.#unchecked = new Set(this.#connections.keys());
     this.#tokenIndex = stateMachine.tokens.index;
@@ -149,7 +179,7 @@ export class WorkNotifier {
     this.#unchecked.clear();
   }
 
-  /** The worker is notified again of tasks that come after this pull. */
+  /** Records a pull, after which the worker can be notified again. */
   pulled(worker_id: string, change_ms?: ChangeCosts, max = 1): void {
     const connection = this.#connections.get(worker_id);
     if (connection === undefined) return;
@@ -176,11 +206,12 @@ export class WorkNotifier {
       const preview = stateMachine.grantable(worker_id, boot_id, 1, now, connection.change_ms);
       if (preview === "no-slot") this.#maybeFree.delete(worker_id);
       else if (notified_at !== undefined) {
-        // A worker that is ready for a task gets a moment to pull it before one is asked that would have to load its key.
+        // Give a worker that already has the key loaded a head start, before notifying one that would have to
+        // load it.
         if (cost_ms === 0 && connection.change_ms !== undefined && now < notified_at + HEAD_START_MS) tasks--;
         continue;
       }
-      // Whether a worker gets a prefetched task back depends on how many tasks it asks for.
+      // Whether a worker can take over a prefetched task depends on how many tasks it requests.
       const { max = 1 + (stateMachine.workerRecord(worker_id)?.prefetch ?? 0) } = connection;
       const recalls =
         preview === "no-task" &&
@@ -194,7 +225,7 @@ export class WorkNotifier {
     }
   }
 
-  /** Orders the workers by what it costs each to change to one of its circuits that have tasks. */
+  /** Sorts the workers by their cost of switching to a circuit that has due tasks. */
   #cheapestFirst(
     stateMachine: StateMachine,
     now: number,
@@ -214,7 +245,7 @@ export class WorkNotifier {
     return costs.sort((a, b) => a.cost_ms - b.cost_ms || a.connection.number - b.connection.number);
   }
 
-  /** The state may have been rebuilt since the last time. */
+  /** Subscribes to worker changes, and resubscribes if the state machine has been rebuilt. */
   #watch(stateMachine: StateMachine): void {
     if (stateMachine === this.#watched) return;
     this.#watched = stateMachine;
@@ -237,7 +268,10 @@ export class WorkNotifier {
   }
 }
 
-/** Why a worker cannot wait for tasks: it has to register (again), or needs another token. */
+/**
+ * Returns an error if a worker may not listen for tasks, because it isn't registered or its token is no
+ * longer valid.
+ */
 export function listenerRefusal(
   { worker_id, boot_id, token }: Listener,
   stateMachine: StateMachine,
@@ -253,7 +287,10 @@ function end(socket: WorkerSocket, code: number, reason: string): void {
   attempt(() => socket.close(code, reason));
 }
 
-/** A socket that is already closed on either side may throw. That is no failure of this replica: the worker opens another. */
+/**
+ * Runs a socket operation and returns whether it succeeded. It can throw if either side has closed the
+ * socket, which is harmless because the worker reconnects.
+ */
 function attempt(action: () => void): boolean {
   try {
     action();

@@ -1,7 +1,9 @@
 /**
- * Which workers are alive and which leases they work on, by their heartbeats. This is only in the leader's memory: after a change of
- * leader the timeouts of all workers and leases start again. It returns what the leader should propose, and repeats that after a third
- * of a period if the proposal was not applied.
+ * Uses heartbeats to track which workers are alive and which leases they are working on. This state is only
+ * in the leader's memory, so all worker and lease timeouts restart after a leader change.
+ *
+ * The methods return commands for the leader to propose. If a command hasn't taken effect after a third of a
+ * lease period, it is returned again.
  */
 
 import type { WorkerHeartbeat } from "../../protocol/rpc.ts";
@@ -20,7 +22,7 @@ import { isPrefetched, isResumable, leaseName } from "../../state-machine/state/
 import type { StateMachine } from "../../state-machine/state-machine.ts";
 import type { HeartbeatResult, LeaseView, WorkerView } from "../../state-machine/views.ts";
 
-/** What is known of one worker process. */
+/** The liveness state of one worker process. */
 interface WatchedWorker {
   readonly worker_id: string;
   readonly boot_id: string;
@@ -28,16 +30,16 @@ interface WatchedWorker {
   /** The last sign of life: a heartbeat, a pull or an open socket. */
   heard_at: Instant;
   heartbeat_at: Instant;
-  /** When heartbeats last began again after a gap of a lease period. */
+  /** When heartbeats last resumed after a gap of at least one lease period. */
   returned_at: Instant;
-  /** Current leases that heartbeats leave out, and since when. */
+  /** The current leases that are missing from the worker's heartbeats, and when each was first missing. */
   readonly omitted: Map<string, Instant>;
   /** The progress of each lease, as the last heartbeat reported it. */
   progress: ReadonlyMap<string, number>;
-  /** What the worker stated when it last asked for tasks. */
+  /** The circuit switching costs from the worker's last pull. */
   change_ms: ChangeCosts | undefined;
   proposed: { readonly state: WorkerState; readonly at: Instant } | undefined;
-  /** When to check this worker next. Earlier entries of the agenda no longer count. */
+  /** When to check this worker next. Any of its entries in `#agenda` with a different time are stale. */
   check_at: Instant | undefined;
 }
 
@@ -60,7 +62,7 @@ export class WorkerLiveness {
   readonly #startedAt: Instant;
   readonly #watched = new Map<string, WatchedWorker>();
   readonly #agenda = new Heap<Check>((a, b) => a.at < b.at);
-  /** Leases whose end was proposed, and when. */
+  /** The leases that we have proposed to expire, and when we did so. */
   readonly #proposed_leases = new Map<string, Instant>();
   #registrations = -1;
   #checkedAt: Instant;
@@ -76,8 +78,8 @@ export class WorkerLiveness {
   }
 
   /**
-   * Answers a heartbeat with directives for the leases that it lists, and with what the leader should propose. Refused if the worker
-   * has to register (again).
+   * Processes a heartbeat. Returns a directive for each lease that it lists, plus any commands that the
+   * leader should propose. Rejects the heartbeat if the worker needs to register first.
    */
   heartbeat(
     { worker_id, boot_id, leases }: WorkerHeartbeat,
@@ -147,8 +149,9 @@ export class WorkerLiveness {
   }
 
   /**
-   * The command that lets prefetched tasks of this heartbeat start; undefined if it starts none. The heartbeat is answered after
-   * it was applied, because such a task can still go to an idle worker, or be refused for a more urgent one.
+   * Returns the command that starts the prefetched tasks which this heartbeat reports as proving, if any. It
+   * must be applied before we respond, because such a task can still be reassigned to an idle worker or held
+   * back for a more urgent one.
    */
   starts({ worker_id, boot_id, leases }: WorkerHeartbeat): CommandBody | undefined {
     const reports = leases.flatMap((one) => {
@@ -169,14 +172,14 @@ export class WorkerLiveness {
     return { type: "start-leases", lease_ids: reports.map(({ lease_id }) => lease_id), reports, consent };
   }
 
-  /** The worker has asked for tasks. */
+  /** Records a pull as a sign of life, and remembers the worker's switching costs. */
   pulled(worker_id: string, boot_id: string, now: Instant, change_ms: ChangeCosts | undefined): void {
     this.heard(worker_id, boot_id, now);
     const watched = this.#watched.get(worker_id);
     if (watched?.boot_id === boot_id) watched.change_ms = change_ms;
   }
 
-  /** Another sign of life, such as a pull. It does not extend leases. */
+  /** Records a sign of life other than a heartbeat, such as a pull. This doesn't extend leases. */
   heard(worker_id: string, boot_id: string, now: Instant): void {
     const worker = this.#stateMachine.workerRecord(worker_id);
     if (worker === undefined || worker.boot_id !== boot_id || worker.state === "dead") return;
@@ -185,7 +188,7 @@ export class WorkerLiveness {
     if (worker.state === "suspect") this.#checkAt(watched, now);
   }
 
-  /** What the leader should propose because workers were silent. */
+  /** Returns the commands for any worker and lease timeouts that have expired. */
   due(now: Instant): readonly CommandBody[] {
     this.#checkedAt = Math.max(this.#checkedAt, now);
     this.#watchAll(now);
@@ -204,7 +207,8 @@ export class WorkerLiveness {
         propose.push(...this.#proposeExpiry(lease_id, "missing", now));
     }
     for (const [lease_id, at] of this.#proposed_leases) {
-      // A proposal that was not repeated in time is no longer wanted, and must not stay due.
+      // If we didn't just retry an overdue proposal, it is no longer needed. Drop it so that `nextDue`
+      // doesn't stay in the past.
       if (!this.#stateMachine.lease(lease_id)?.current || at + this.#repeat_ms <= now)
         this.#proposed_leases.delete(lease_id);
     }
@@ -235,8 +239,9 @@ export class WorkerLiveness {
   }
 
   /**
-   * When a lease expires unless a heartbeat lists it: two periods after the last heartbeat of its worker, or earlier if that left it
-   * out. Undefined for a lease that is not current.
+   * Returns when a lease will expire unless a heartbeat renews it. That is two lease periods after its
+   * worker's last heartbeat, or sooner if that heartbeat omitted it. Returns undefined if the lease isn't
+   * current.
    */
   expiresAt(lease_id: string, now: Instant): Instant | undefined {
     const lease = this.#stateMachine.lease(lease_id);
@@ -248,13 +253,13 @@ export class WorkerLiveness {
     return Math.max(this.#startedAt, granted_at) + this.#dead_ms;
   }
 
-  /** Share of the work on a lease that is done, as the last heartbeat reported it. */
+  /** Returns the fraction of a lease's work that is done, according to the last heartbeat. */
   progressOf(lease_id: string): number | undefined {
     const lease = this.#stateMachine.lease(lease_id);
     return lease?.current ? this.#watched.get(lease.attempt.worker_id)?.progress.get(lease_id) : undefined;
   }
 
-  /** When a worker was last heard, and its progress by the names of its leases. */
+  /** Returns how long ago we heard from a worker, and its progress keyed by lease name. */
   observed(worker_id: string, now: Instant): Pick<WorkerView, "heard_ms_ago" | "progress"> {
     const watched = this.#watched.get(worker_id);
     if (watched === undefined) return {};
@@ -274,7 +279,7 @@ export class WorkerLiveness {
     this.#agenda.push({ at, watched });
   }
 
-  /** The first entry of the agenda that still counts. Dead workers are not checked. */
+  /** Returns the next scheduled check, discarding stale ones and those for dead workers. */
   #nextCheck(): Check | undefined {
     for (;;) {
       const first = this.#agenda.peek();
@@ -289,12 +294,16 @@ export class WorkerLiveness {
     }
   }
 
-  /** Every registration begins a new period. */
+  /**
+   * Returns a worker's liveness state, creating it if necessary. Each registration restarts the worker's
+   * timeout.
+   */
   #watch(worker: WorkerRecord, now: Instant): WatchedWorker {
     const { worker_id, boot_id, registered_at } = worker;
     const known = this.#watched.get(worker_id);
     if (known?.boot_id === boot_id && known.registered_at === registered_at) return known;
-    // A registration lists no leases: the same process keeps the time of its last heartbeat.
+    // Registering doesn't renew leases, so a process that registers again keeps the time of its last
+    // heartbeat.
     const before = known?.boot_id === boot_id ? known : undefined;
     const watched: WatchedWorker = {
       worker_id,
@@ -330,17 +339,21 @@ export class WorkerLiveness {
     return since === undefined ? end : Math.min(end, since + this.#lease_ms);
   }
 
-  /** When a lease expires although its worker is alive. */
+  /** Returns when a lease expires even if its worker is still alive. */
   #deadline(watched: WatchedWorker, lease: LeaseView, now: Instant): Instant {
     const { heard_at } = watched;
     const heartbeat_at = lastHeartbeatFor(watched, lease, now);
-    // The time of an entry may be a little earlier than the heartbeat clock. If a worker was silent since its pull, the lease must
-    // end because the worker is dead, and not a moment earlier because heartbeats do not list it.
+    // The grant's timestamp can be slightly earlier than the time at which we recorded the pull. If we
+    // haven't heard from the worker since, the lease should expire because the worker is dead, and not a
+    // moment earlier as "missing".
     const silentSincePull = heard_at - heartbeat_at < this.#repeat_ms;
     return this.#expiry(watched, lease, silentSincePull ? Math.max(heartbeat_at, heard_at) : heartbeat_at);
   }
 
-  /** The state of a worker by the time since it was last heard, and when that state ends if it stays silent. */
+  /**
+   * Returns the state that a worker should be in, given when we last heard from it, and when that state will
+   * change if we hear nothing more.
+   */
   #stateAt(now: Instant, { heard_at }: WatchedWorker, { state }: WorkerRecord): StateOfSilence {
     const suspect_at = heard_at + this.#lease_ms;
     const dead_at = heard_at + this.#dead_ms;
@@ -349,7 +362,7 @@ export class WorkerLiveness {
     return { state: state === "suspect" ? "active" : state, until: suspect_at };
   }
 
-  /** Proposes a state, unless the same was proposed recently. */
+  /** Returns a command that changes the worker's state, unless we recently proposed the same change. */
   #proposeState(watched: WatchedWorker, state: WorkerState, now: Instant): readonly CommandBody[] {
     const { worker_id, boot_id, proposed } = watched;
     if (proposed?.state === state && now < proposed.at + this.#repeat_ms) return [];
@@ -365,10 +378,15 @@ export class WorkerLiveness {
   }
 
   /**
-   * When a lease that is overdue at `now` may time out. A proof that was finished while there was no leader, or while its worker was
-   * silent, gets a heartbeat interval to arrive. Undefined unless this leader has had a heartbeat within a lease period, because a crash
-   * must not cost the task an attempt. An open socket does not count, since it outlasts a machine that has lost power.
-   * A timeout of the last attempt fails the task, so it needs a heartbeat that has listed the lease after its time limit.
+   * Returns when to time out a lease that has exceeded its time limit, or undefined if we can't yet.
+   *
+   * - If the proof may have finished while there was no leader or the worker was unreachable, it gets one
+   *   heartbeat interval to arrive.
+   * - This leader must have received a heartbeat within the last lease period, so that a crashed worker
+   *   doesn't cost the task an attempt. An open socket isn't enough, because it can outlive a machine that
+   *   has lost power.
+   * - Timing out the last attempt fails the task, so that also requires a heartbeat that listed the lease
+   *   after its time limit.
    */
   #timeOutAt(lease_id: string, now: Instant): Instant | undefined {
     const lease = this.#stateMachine.lease(lease_id);
@@ -410,14 +428,16 @@ export class WorkerLiveness {
   }
 }
 
-/** A new lease counts as listed by a heartbeat. */
+/**
+ * Returns the time from which a lease's expiry is measured. The grant itself counts as its first heartbeat.
+ */
 function lastHeartbeatFor({ heartbeat_at }: WatchedWorker, { attempt }: LeaseView, now: Instant): Instant {
   return Math.max(heartbeat_at, Math.min(attempt.granted_at, now));
 }
 
 /**
- * Returns what a heartbeat says of a lease that the log does not know yet. A worker that has announced phases and names none
- * is proving.
+ * Returns a report if the heartbeat has information about a lease that isn't in the log yet. If a worker
+ * supports phases but doesn't specify one, it is proving.
  */
 function reportOf(
   { attempt }: LeaseView,

@@ -1,17 +1,18 @@
 /**
- * Detects partitions. A leader notices that a peer is silent, any other replica that it hears no leader. A partition is reported
- * once, after the detection period, and ends with the next message.
+ * Detects network partitions. The leader watches for unresponsive peers, and other replicas watch for the
+ * absence of a leader. Each partition is reported once, after the detection period, and is considered over as
+ * soon as a message arrives.
  */
 export interface Reach {
   readonly now: number;
   readonly leads: boolean;
-  /** When each other member was last heard; 0 if never. */
+  /** When we last heard from each other member, or 0 if we never have. */
   readonly peers: ReadonlyMap<string, number>;
-  /** Since when no leader is known. Undefined while one is known. */
+  /** When this replica lost its leader. Undefined while it has one. */
   readonly leaderlessSince: number | undefined;
 }
 
-/** A change without `peer` is about whether any leader is heard. */
+/** The start or end of a partition. `peer` is omitted if this replica itself has lost or found a leader. */
 export interface PartitionChange {
   readonly type: "detected" | "recovered";
   readonly peer?: string;
@@ -43,7 +44,8 @@ export class FailureDetector {
     note(LEADER, leaderlessSince ?? now);
     this.#ledSince = leads ? (this.#ledSince ?? now) : undefined;
     for (const who of this.#silent) {
-      // Only a leader gets answers from all members, so other replicas cannot tell whether a peer is still silent.
+      // Only the leader hears from every member, so other replicas can't tell whether a peer is still
+      // unresponsive.
       if (who !== LEADER && !(leads && peers.has(who))) this.#silent.delete(who);
     }
     if (this.#ledSince === undefined) return changes;

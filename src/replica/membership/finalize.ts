@@ -1,8 +1,9 @@
 /**
- * Finalizes an upgrade: the leader starts rules that the previous release lacks, after which the cluster cannot go back.
+ * Finalizes an upgrade by switching to a state machine version that the previous release doesn't support. The
+ * cluster can't be rolled back afterward.
  *
- * A member without these rules would stop at the next entry, so the leader asks every member now. What it has heard before may be from
- * before a rollback of that member.
+ * A member that doesn't support the new version would halt at the next entry, so the leader first asks every
+ * member. It can't rely on earlier responses, because a member may have been rolled back since.
  */
 
 import { idOf, nameOf } from "../../protocol/replica-id.ts";
@@ -17,11 +18,11 @@ export interface FinalizeOptions {
   readonly proposals: ProposalQueue;
   /** The Raft identities of the other voters and learners. They do not change during the call. */
   readonly others: readonly string[];
-  /** Undefined if the member does not answer. */
+  /** Fetches a member's identity and version. Resolves to undefined if it doesn't respond. */
   readonly introductionOf: (member: string) => Promise<Introduction | undefined>;
 }
 
-/** Why a replica must not be in a cluster with these rules; undefined if it may. */
+/** Returns an error if the replica's release doesn't support state machine version `rules`. */
 export function lackOfRules(
   { name, rules: known = 1 }: Introduction,
   rules: number,
@@ -41,7 +42,10 @@ function objectionOf(member: string, introduction: Introduction | undefined): Ch
   return refused("upgrade-pending", `${name} has lost its storage: finish replacing it, and try again`);
 }
 
-/** The caller has confirmed that this replica leads, and has applied all committed entries. */
+/**
+ * Checks every member, and then commits the new version. The caller must have confirmed that this replica is
+ * the leader and has applied all committed entries.
+ */
 export async function finalize({
   stateMachine,
   proposals,

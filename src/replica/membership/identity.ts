@@ -1,6 +1,7 @@
 /**
- * Who this replica is, and which group it belongs to. A replica without a group asks the others, and does what bootstrap.ts decides.
- * Each decision is stored before other replicas are told.
+ * Manages this replica's identity and the cluster that it belongs to. A replica with no cluster queries its
+ * peers, and then takes the step that bootstrap.ts chooses. It persists each decision before telling other
+ * replicas.
  */
 
 import { type Configuration, replicaNames } from "../../config/configuration.ts";
@@ -24,15 +25,18 @@ export interface IdentityOptions {
   readonly store: Store;
   /** The jurisdiction of this object. */
   readonly jurisdiction: string | undefined;
-  /** Why no group of this name may be founded here. Rejects if that cannot be found out now. */
+  /**
+   * Claims the cluster ID for this jurisdiction. Resolves to an error message if the cluster may not be
+   * bootstrapped here, and rejects if that can't be checked right now.
+   */
   readonly claim: () => Promise<string | undefined>;
-  /** Only a host has a marker. */
+  /** The marker file that records past membership. Only self-hosted replicas have one. */
   readonly marker: JoinedMarker | undefined;
   readonly transport: PeerTransport;
   readonly now: () => number;
-  /** An operator has isolated or stopped this replica. */
+  /** Whether an operator has isolated or stopped this replica. */
   readonly silenced: () => boolean;
-  /** The replica has just become a member of a group. */
+  /** Called when the replica becomes a member of a cluster. */
   readonly joined: () => void;
   readonly log: (text: string) => void;
 }
@@ -53,10 +57,10 @@ export class Identity {
   };
   #discovering = false;
   #discoveredAt = Number.NEGATIVE_INFINITY;
-  /** Incarnations that were sent the founding, and when they may be sent it again. */
+  /** The incarnations to which we have sent the founding record, and when we may resend it to each. */
   readonly #informed = new Map<string, number>();
 
-  /** In its first event a replica stores its name and a random incarnation. */
+  /** Loads the replica's identity. On the very first start, it generates and stores a random incarnation. */
   constructor(options: IdentityOptions) {
     this.#options = options;
     const { name, store, log, jurisdiction } = options;
@@ -99,7 +103,7 @@ export class Identity {
     return idOf({ name: this.#options.name, incarnation: this.incarnation });
   }
 
-  /** The answer to requests while this replica is not a member of the group. */
+  /** The response to requests while this replica isn't a member of the cluster. */
   get declined(): Unavailable {
     return {
       type: "unavailable",
@@ -120,21 +124,25 @@ export class Identity {
     };
   }
 
-  /** Asks the others who they are, at most once per retry interval. The first replica repeats it until the group is founded. */
+  /**
+   * Queries the other replicas and takes the next bootstrap step, at most once per retry interval. The first
+   * replica keeps retrying until the cluster is bootstrapped.
+   */
   async discoverPeers(): Promise<void> {
     const { name, configuration, now, silenced } = this.#options;
     const { recovery_retry_ms } = configuration;
-    // A founding never changes, so a replica that has lost its storage or was removed learns nothing new.
+    // The founding record never changes, so there is no point in asking again once we know that we were
+    // removed or lost our storage.
     const decided = this.#founding !== undefined || this.#waiting.code !== "not-founded";
     if (decided || this.#discovering || silenced() || now() - this.#discoveredAt < recovery_retry_ms) return;
     this.#discovering = true;
     this.#discoveredAt = now();
     const names = replicaNames(configuration);
     const answers = await Promise.all(this.#others.map((other) => this.#introductionOf(other)));
-    // The refusal is null if it could not be checked.
+    // Null means that the check itself failed, and undefined means that it passed.
     const refusal = await this.#refusalToFound().catch(() => null);
     this.#discovering = false;
-    // Another replica may have sent the founding meanwhile.
+    // Another replica may have sent us the founding record while we were waiting.
     if (this.#founding || this.#waiting.code !== "not-founded") return;
     if (silenced()) {
       this.#discoveredAt = Number.NEGATIVE_INFINITY;
@@ -146,7 +154,10 @@ export class Identity {
     if (goesOn) setTimeout(() => void this.discoverPeers(), recovery_retry_ms + 1);
   }
 
-  /** The replicas that may know a founding. A host that was added later is no founder, but it is one of them. */
+  /**
+   * The replicas to ask about an existing cluster. This includes hosts that were added later, even though
+   * they aren't initial members.
+   */
   get #others(): readonly string[] {
     const { name, configuration } = this.#options;
     const names = replicaNames(configuration);
@@ -154,11 +165,15 @@ export class Identity {
     return [...new Set([...names, ...added])].filter((other) => other !== name);
   }
 
-  /** Why this replica must not found the group. Rejects if that cannot be found out now. */
+  /**
+   * Returns the reason why this replica must not bootstrap a cluster, if any. Rejects if that can't be
+   * checked right now.
+   */
   async #refusalToFound(): Promise<Waiting | undefined> {
     const { name, configuration, marker, claim } = this.#options;
     const isFounder = name === replicaNames(configuration)[0];
-    // The last host of a cluster that has shrunk can have any name, and no peer can tell it about its loss.
+    // If a cluster has shrunk to one host, that host can have any name, and has no peer to tell it that it
+    // lost its storage.
     const isAlone = isFounder ? configuration.replicas === 1 : configuration.addresses.size === 1;
     if (isAlone && (await marker?.exists())) {
       const reason =
@@ -177,24 +192,29 @@ export class Identity {
     return reason === undefined ? undefined : { code: "not-founded", reason };
   }
 
-  /** A member of a group has sent the founding of that group. */
+  /** Handles a founding record sent by a member of an existing cluster. */
   receiveFounding({ known_as, ...founding }: FoundingMessage): void {
     checkVersion("messages", "the bootstrap record", founding);
     if (this.#waiting.code === "removed" || this.#founding) return;
-    // A sole founder would conclude that its own cluster has no founding, whatever its marker says.
+    // Ignore other clusters' records. Otherwise a single server would conclude that its own cluster doesn't
+    // exist yet, and bootstrap it without checking its marker file.
     if (founding.cluster_id !== this.#options.configuration.cluster_id) return;
     const founder = founding.members.some((member) => member.name === this.#options.name);
-    // The founding does not name a replica that was added later, but the members know it.
+    // The founding record doesn't list replicas that were added later, so for those we rely on the
+    // incarnation that the sender knows.
     if (known_as !== undefined && known_as !== this.incarnation && !founder) this.#lost(known_as);
     else this.#decide([{ v: VERSIONS.messages.newest, name: "", incarnation: "", founding }]);
   }
 
-  /** The leader adds this replica to the group. */
+  /** Joins a cluster at its leader's request. */
   join(founding: Founding): void {
     if (!this.#founding) this.#adopt(founding, "joined");
   }
 
-  /** Sends the founding to a replica that was called as `id` and has no configuration. If it has another incarnation, it learns that it has lost its storage. */
+  /**
+   * Sends the founding record to a member that reports having no configuration. If its incarnation differs
+   * from the one in `id`, this tells it that it has lost its storage.
+   */
   async inform(id: string, incarnation: string): Promise<void> {
     const { configuration, transport, now, silenced, log } = this.#options;
     const founding = this.#founding;
@@ -215,7 +235,7 @@ export class Identity {
       // A replica that has lost its storage needs to hear it only once.
       if (lost) this.#informed.set(incarnation, Number.POSITIVE_INFINITY);
     } catch {
-      // It is sent again when that replica next answers that it has no configuration.
+      // We retry the next time that the replica reports having no configuration.
     }
   }
 
@@ -226,7 +246,7 @@ export class Identity {
       checkVersion("messages", `introduction of ${name}`, introduction);
       return introduction;
     } catch {
-      // The founding waits for this replica, and health says so.
+      // Bootstrapping waits for the unreachable replica, which the health endpoint reports.
       return undefined;
     }
   }
@@ -255,7 +275,8 @@ export class Identity {
           members: decision.members,
           rules: Math.min(RULES_VERSION, ...answers.map(({ rules = 1 }) => rules)),
         };
-        // The founding is stored first: the platform then delays the messages to the others until the write is durable.
+        // Store the founding record first, so that the platform holds our messages to the others until it is
+        // durable.
         this.#adopt(founding, "founded");
         for (const member of decision.members) {
           if (member.name !== name) void this.inform(idOf(member), member.incarnation);

@@ -4,16 +4,16 @@
  * enough: a single server has none, and `host.json` may predate the other hosts.
  */
 
-/** A writable `disk` service of workerd. */
+/** A binding to a writable workerd `disk` service. */
 export interface MarkerFolder {
   fetch(url: string, init: { readonly method: string; readonly body?: string }): Promise<Response>;
 }
 
-/** The installer writes this file beside it for a host that joins by an invitation. */
+/** A second marker in the same directory, which the installer creates on hosts that join by invitation. */
 export const INVITED_MARKER = "by-invitation";
 
 const RETRY_MS = 10_000;
-/** This text is for operators. Only the file's existence counts. */
+/** An explanation for operators who find the file. The code only checks whether it exists. */
 const CONTENT =
   "This host has been part of this cluster. If it loses its database, it won't start an empty one.\n";
 
@@ -29,12 +29,12 @@ export class JoinedMarker {
     this.#warn = warn;
   }
 
-  /** Rejects if the folder cannot be read. */
+  /** Whether this host has ever been part of the cluster. Rejects if the directory can't be read. */
   exists(): Promise<boolean> {
     return this.#has(this.#path);
   }
 
-  /** Rejects if the folder cannot be read. */
+  /** Whether this host was installed from an invitation. Rejects if the directory can't be read. */
   isInvited(): Promise<boolean> {
     return this.#has(`joined/${INVITED_MARKER}`);
   }

@@ -1,7 +1,8 @@
 /**
- * Finds out early that the leader's process has ended. A follower that misses a heartbeat asks the leader. If nothing accepts its
- * connection, or another instance answers that it does not lead, the follower does not wait for its election timeout. A leader that
- * does not answer may only be slow: that is no reason to replace it.
+ * Speeds up failover when the leader's process has exited. A follower that misses a heartbeat probes the
+ * leader. If the connection is refused, or a new instance responds that it isn't the leader, the follower
+ * campaigns without waiting for its election timeout. A probe that times out doesn't count, because the
+ * leader may just be slow.
  */
 
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -19,7 +20,7 @@ export interface LeaderCheckOptions {
   readonly now: () => number;
   readonly heartbeat_ms: number;
   readonly adaptiveTimeout: AdaptiveTimeout;
-  /** Runs `input` as an event of the replica. */
+  /** Runs `input` as one event in the replica's engine. */
   readonly event: (input: () => void) => void;
   readonly log: (text: string) => void;
 }
@@ -32,13 +33,14 @@ export class LeaderCheck {
     this.#options = options;
   }
 
-  /** Must be called after every event of an awake group. */
+  /** Probes the leader if its heartbeat is overdue. Call it after every event while the cluster is awake. */
   update(): void {
     const { raft, peers, now, heartbeat_ms, adaptiveTimeout } = this.#options;
     const { role, leader, term } = raft.status;
     if (this.#asking || role !== "follower" || leader === undefined) return;
     const heardAt = peers.heardAt(leader);
-    // If the leader was never heard, this replica has just started, and wakes the leader itself.
+    // Skip the probe if we have never heard from the leader. In that case we have just started, and will send
+    // it a wake-up call anyway.
     if (heardAt > 0 && now() - heardAt >= SILENCE * heartbeat_ms + adaptiveTimeout.slack_ms / 2)
       void this.#check(leader, term);
   }
@@ -47,7 +49,7 @@ export class LeaderCheck {
     const { raft, peers, event, log } = this.#options;
     this.#asking = true;
     const heardAt = peers.heardAt(leader);
-    // The leader is asked twice, because a connection can also break when a living leader has just closed it.
+    // Probe twice, because a call can also fail if a healthy leader has just closed the connection.
     const isGone = (await this.#leads(leader)) === false && (await this.#leads(leader)) === false;
     this.#asking = false;
     if (!isGone || peers.heardAt(leader) > heardAt) return;

@@ -1,5 +1,6 @@
 /**
- * Transfers leadership to a voter that can be reached, and explains the core's refusals to an operator.
+ * Transfers leadership to a reachable voter, and converts the Raft core's rejections into error messages for
+ * operators.
  */
 
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -10,16 +11,25 @@ import type { Command } from "../../state-machine/commands.ts";
 import type { AdaptiveTimeout } from "../consensus/adaptive-timeout.ts";
 import type { Members } from "./members.ts";
 
-/** The core gives up a transfer after the leader stickiness period. This is the extra time until the result is known. */
+/**
+ * How much longer to wait for a transfer's result, on top of the Raft core's own timeout (the leader
+ * stickiness period).
+ */
 const SLACK_MS = 1_000;
 const POLL_MS = 5;
-/** Under load a voter almost always lacks some entries. It may take so long to catch up. */
+/**
+ * How long to wait for the successor to catch up. Under load, followers are almost always a few entries
+ * behind.
+ */
 const CATCH_UP_MS = 1_000;
-/** How long a promotion waits for a learner that answers. It may need a snapshot first. */
+/** How long a promotion waits for a responsive learner to catch up, which may require a snapshot. */
 const LEARNER_MS = 10_000;
-/** How long a promotion waits for a learner to answer. A new leader has not heard it yet. */
+/**
+ * How long a promotion waits for a learner to respond at all. A newly elected leader may not have heard from
+ * it yet.
+ */
 const SILENT_LEARNER_MS = 500;
-/** For this time after a failed transfer, other voters are preferred to its successor. */
+/** How long to prefer other voters after a transfer to one of them has failed. */
 const AVOID_MS = 60_000;
 
 export type ChangeAnswer = Changed | ChangeRefused | Declined;
@@ -36,14 +46,17 @@ export interface LeadershipTransferOptions {
 
 export class LeadershipTransfer {
   readonly #options: LeadershipTransferOptions;
-  /** When the last transfer to each voter failed. A voter that stores all entries may still be unable to ask for votes. */
+  /**
+   * When a transfer to each voter last failed. A voter can be fully caught up and still be unable to request
+   * votes.
+   */
   readonly #failedAt = new Map<string, number>();
 
   constructor(options: LeadershipTransferOptions) {
     this.#options = options;
   }
 
-  /** The reachable voter with the longest log, unless a transfer to it has just failed and there is another one. */
+  /** Picks the reachable voter with the longest log, preferring those without a recent failed transfer. */
   best(candidates: readonly string[]): string | undefined {
     const { raft, members, id: own, now } = this.#options;
     if (raft.status.role !== "leader") return undefined;
@@ -55,8 +68,8 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Resolves when another replica leads, or with the reason why none does. Writes pause during a transfer, so it begins only when the
-   * successor has stored the entry `barrier`.
+   * Transfers leadership, and resolves with the new leader or the reason for the failure. Writes are blocked
+   * during a transfer, so we don't start until the successor has stored the entry at index `barrier`.
    */
   async to(successor: string, barrier: number): Promise<ChangeAnswer> {
     const answer = await this.#transfer(successor, barrier);
@@ -105,7 +118,7 @@ export function refused(code: ChangeRefused["code"], detail: string): ChangeRefu
   return { type: "change-refused", code, detail };
 }
 
-/** Repeats a promotion until the learner has caught up. */
+/** Retries a promotion until the learner has caught up, stops responding or runs out of time. */
 export async function untilCaughtUp(
   promote: () => Promise<ChangeAnswer>,
   learnerAnswers: () => boolean,
@@ -120,12 +133,12 @@ export async function untilCaughtUp(
   }
 }
 
-/** Why a learner is not promoted. */
+/** Builds the error message for a learner that is too far behind to be promoted. */
 export function notCaughtUp(node_id: ReplicaName, matched: number, commit: number): string {
   return `${node_id} is behind or responding slowly (it has ${matched} of ${commit} log entries); make sure that it is running, and try again when it has caught up`;
 }
 
-/** Nothing was changed. */
+/** Converts a rejection from the Raft core into the response to a membership request. */
 export function refusalOf(
   node_id: ReplicaName,
   { refusal }: Refused,

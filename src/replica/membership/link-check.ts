@@ -1,7 +1,11 @@
 /**
- * Finds the failures that Raft's heartbeats do not show. An idle group has no heartbeats, so a replica would notice neither that its
- * leader is silent nor that the others go on without it. And a leader whose calls arrive stays the leader, also if no other host can
- * call it. A check wakes nobody who answers, so it causes no election and keeps a healthy group idle.
+ * Detects two kinds of failure that Raft's heartbeats miss:
+ *
+ * - An idle cluster has no heartbeats, so a replica wouldn't notice that its leader has died, or that the
+ *   others have resumed without it.
+ * - A leader stays in charge as long as its outgoing calls work, even if no other host can call it.
+ *
+ * A check doesn't wake the replicas that it queries, so a healthy cluster stays idle and holds no election.
  */
 
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -15,17 +19,29 @@ import type { Store } from "../storage/store.ts";
 import type { Members } from "./members.ts";
 import type { MovedMembers } from "./moved-members.ts";
 
-/** A replica that answers within this time is only slow. The rest of the router's five seconds is for an election and the write. */
+/**
+ * The timeout for a link check. It leaves enough of the router's five-second deadline for an election and the
+ * write.
+ */
 export const ANSWER_MS = 1_500;
-/** A new connection takes three round trips, so a distant host may never answer a check in time. It is measured with this timeout. */
+/**
+ * The longer timeout for measuring distant hosts. A new connection takes three round trips, so they may never
+ * respond to a normal check in time.
+ */
 const DISTANT_MS = 10_000;
-/** The pause between the checks of a replica on a host, where calls are not billed. */
+/**
+ * The interval between periodic checks. Only self-hosted replicas run them, since their calls aren't billed.
+ */
 const PAUSE_MS = 2_000;
-/** An idle replica on a host writes at every so many checks. If its storage hangs, the process then falls silent, and the others notice. */
+/**
+ * An idle self-hosted replica writes to storage on every Nth check. If its disk has hung, the write makes it
+ * stop responding, so the others notice.
+ */
 const CHECKS_PER_WRITE = 4;
 /**
- * The backoff between handovers. It doubles with each one, because a failed handover costs an election, and every election restarts
- * the timers of all leases. It starts anew when this replica has tried no handover for twice the longest pause.
+ * The backoff between leadership transfers. It doubles each time, because a failed transfer costs an
+ * election, and every election restarts all lease timers. It resets after twice the maximum backoff has
+ * passed without an attempt.
  */
 const HANDOVER_PAUSE_MS_MIN = 15_000;
 const HANDOVER_PAUSE_MS_MAX = 10 * 60_000;
@@ -55,21 +71,27 @@ export class LinkCheck {
   #checks = 0;
   #silent: readonly string[] = [];
   #missed: { readonly term: number; readonly at: number } | undefined;
-  /** The last handover that this replica began. It outlasts the term, because a failed handover ends the term too. */
+  /**
+   * The last leadership transfer that this replica started. We keep it across terms, because even a failed
+   * transfer can end the term.
+   */
   #handover: { readonly successor: string; readonly at: number; readonly pause_ms: number } | undefined;
 
   constructor(options: LinkCheckOptions) {
     this.#options = options;
   }
 
-  /** The members that did not answer the last check. Only a replica on a host checks often enough to say so. */
+  /**
+   * The members that didn't respond to the last check. Always empty on Cloudflare, where checks are too rare
+   * for this to be current.
+   */
   get silent(): readonly string[] {
     return this.#options.onHost ? this.#silent : [];
   }
 
   /**
-   * Whether this replica has just heard its leader while its own call to the leader got no answer. It says so only if its calls reached
-   * a majority, because it could not take the leader's place otherwise.
+   * Whether we are receiving the leader's messages but just failed to call it. We report this only if we can
+   * reach a quorum, because otherwise we couldn't take over.
    */
   get missesLeader(): boolean {
     const { now, raft } = this.#options;
@@ -77,7 +99,10 @@ export class LinkCheck {
     return missed !== undefined && now() - missed.at < ANSWER_MS && missed.term === raft.status.term;
   }
 
-  /** There is a sign that the leader is silent, or that this replica is cut off. */
+  /**
+   * Runs a check immediately, because something suggests that the leader is down or this replica is
+   * partitioned.
+   */
   async doubt(): Promise<void> {
     const { onHost, quiescence, raft } = this.#options;
     if (this.#doubting || !(quiescence.quiesced || (onHost && raft.status.role === "follower"))) return;
@@ -86,17 +111,17 @@ export class LinkCheck {
     this.#doubting = false;
   }
 
-  /** Must be called after every event. */
+  /** Schedules the periodic check, and transfers leadership if necessary. Call it after every event. */
   update(status: Status): void {
     const { onHost, peers } = this.#options;
     if (!onHost) return;
     this.#checkLater();
-    // What followers have reported is about this replica's leadership, and does not hold for a later one.
+    // Discard the followers' reports when we step down, so that they don't carry over to a later term.
     if (status.role !== "leader") peers.cannotCall.clear();
     else if (status.successor === undefined && peers.cannotCall.size > 0) this.#handOver();
   }
 
-  /** Hands the leadership over if a majority cannot call this leader. */
+  /** Transfers leadership if a quorum has reported that it can't call this leader. */
   #handOver(): void {
     const { peers, members, raft, now, log } = this.#options;
     const last = this.#handover;
@@ -124,7 +149,8 @@ export class LinkCheck {
 
   #checkLater(): void {
     const { quiescence, store, now, event } = this.#options;
-    // A replica that was interrupted may fail whenever it wakes, so it keeps its own pace.
+    // Skip checks on a replica that was interrupted. It may crash whenever it wakes, so it retries on its own
+    // slower schedule.
     if (this.#timer !== undefined || this.#closed || (quiescence.quiesced && !quiescence.idle)) return;
     this.#timer = setTimeout(async () => {
       if (quiescence.idle && ++this.#checks % CHECKS_PER_WRITE === 0)
@@ -137,7 +163,10 @@ export class LinkCheck {
     }, PAUSE_MS);
   }
 
-  /** Tells distant members from silent ones. A member is called twice, because the first call may have to connect. */
+  /**
+   * Finds out whether unresponsive members are just far away, by retrying with a longer timeout. We time the
+   * second of two calls, because the first may include connection setup.
+   */
   async #measureSilent(): Promise<void> {
     const { raft, peers, members, roundTrips } = this.#options;
     if (this.#isMeasuring || this.#closed) return;
@@ -154,7 +183,10 @@ export class LinkCheck {
     this.#isMeasuring = false;
   }
 
-  /** A replica may sleep on while a majority sleeps at the same entry, because the others cannot commit anything then. */
+  /**
+   * Queries every peer, and wakes this replica unless a quorum is idle at the same log position. If one is,
+   * the remaining replicas can't commit anything, so it is safe to stay idle.
+   */
   async #check({ needsLeader }: { readonly needsLeader: boolean }): Promise<void> {
     const { id, onHost, raft, peers, roundTrips, members, leadership, quiescence, now, log } = this.#options;
     const { term, lastLog, quiesced } = raft.status;
@@ -168,7 +200,7 @@ export class LinkCheck {
     const answers = await Promise.all(asked.map(ask));
     if (this.#closed) return;
     this.#silent = asked.filter((_, at) => answers[at] === undefined);
-    // A leader that was merely paused has sent nothing either.
+    // Require a recent message from the leader, to distinguish a one-way link failure from a paused process.
     const isMissed = this.#silent.some(
       (member) => member === leader && now() - peers.heardAt(member) < ANSWER_MS / 2,
     );

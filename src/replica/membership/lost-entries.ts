@@ -1,9 +1,10 @@
 /**
- * Finds out that this replica's storage was set back, as by a snapshot of its disk. The leader never sends confirmed entries again, so
- * the replica can store nothing more.
+ * Detects that this replica's storage has been rolled back, for example by restoring a disk snapshot. The
+ * leader never resends acknowledged entries, so such a replica can't make progress.
  *
- * The commit index in a heartbeat covers only entries that its addressee has confirmed. Those are committed, so no later leader removes
- * them. A shorter log is therefore evidence, however late the heartbeat arrives. A refused append is not, because it may be old.
+ * A heartbeat's commit index covers only entries that its recipient has acknowledged, and committed entries
+ * are never truncated. So if our log is shorter than that index, we have lost entries, no matter how delayed
+ * the heartbeat was. A rejected append wouldn't prove that, because it could be stale.
  */
 import type { PeerMessage } from "../../protocol/codec.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -20,14 +21,14 @@ export function describeLostEntries(name: string): string {
 
 export class LostEntries {
   readonly #raft: Raft<Command>;
-  /** The log has once reached this index. Zero unless a loss was found. */
+  /** An index that we are known to have acknowledged. It is zero until we detect a loss. */
   #confirmed = 0;
 
   constructor(raft: Raft<Command>) {
     this.#raft = raft;
   }
 
-  /** A new leader sends the entries again, which ends this condition. */
+  /** Whether acknowledged entries are still missing. This clears once a new leader has resent them. */
   get found(): boolean {
     return this.#confirmed > 0 && this.#confirmed > this.#raft.status.lastLog.index;
   }

@@ -1,4 +1,4 @@
-/** The members in the current configuration, and which of them this replica hears. */
+/** Tracks the cluster's current members, and whether each is reachable and making progress. */
 
 import { nameOf } from "../../protocol/replica-id.ts";
 import {
@@ -26,7 +26,7 @@ export interface MembersOptions extends LeaderCheckOptions {
   readonly observe: (observation: Observation) => void;
   /** The recent digests of this replica's state. */
   readonly digests: RecentDigests;
-  /** This replica has known no leader for the detection period. */
+  /** Called when this replica has had no leader for the failure detection period. */
   readonly cutOff: () => void;
 }
 
@@ -38,7 +38,7 @@ export class Members {
   readonly #leaderCheck: LeaderCheck;
   readonly #stalledMembers: StalledMembers;
   readonly #ownStall: StalledMembers;
-  /** The leader that has reported that this replica lacks entries and stores none. */
+  /** The leader that has reported this replica as stalled, if any. */
   #stalledFor: string | undefined;
   #updatedAt = 0;
   #wasClockWrong = false;
@@ -65,39 +65,42 @@ export class Members {
     return replicasOf(this.configuration);
   }
 
-  /** The newest rules of the state machine that every member is known to have. */
+  /** The newest state machine version that every member is known to support. */
   get rules(): number {
     const { id, peers } = this.#options;
     const others = this.ids.filter((member) => member !== id);
     return Math.min(RULES_VERSION, ...others.map((member) => peers.rulesOf(member)));
   }
 
-  /** Whether a member has been heard within the leader stickiness period. */
+  /** Whether we have heard from a member within the leader stickiness period. */
   reaches(member: string): boolean {
     return this.#heardSince(member, this.#options.now() - this.#options.adaptiveTimeout.ms);
   }
 
-  /** The last entry that a member is known to have stored. Only a leader knows that of the others. */
+  /**
+   * Returns the last index that a member is known to have stored. Only the leader knows this for other
+   * members.
+   */
   storedBy(member: string): number {
     const { status } = this.#options.raft;
     if (member === status.id) return status.lastLog.index;
     return status.role === "leader" ? (status.progress.get(member)?.matched ?? 0) : 0;
   }
 
-  /** The other members that this replica has not heard since it started, woke or lost its leader. */
+  /** The members that we haven't heard from since we started, woke up or lost our leader. */
   get unheard(): readonly string[] {
     const { leaderlessSince } = this.#options.leadership;
     return this.ids.filter((member) => !this.#heardSince(member, leaderlessSince + 1));
   }
 
-  /** Whether a majority has been heard within the leader stickiness period; this replica hears itself. */
+  /** Whether we have heard from a quorum, counting ourselves, within the leader stickiness period. */
   get reachesMajority(): boolean {
     return isQuorum(this.configuration, (member) => this.reaches(member));
   }
 
   /**
-   * How many members have been heard within the detection period. In an idle group the period before `idleSince` counts, and a
-   * member that was never heard counts as well.
+   * Counts the members that we have heard from within the detection period. If the cluster is idle, we use
+   * the period before `idleSince`, and assume that members we have never heard from are reachable.
    */
   reachable(idleSince: number | undefined): number {
     const { now, peers, partition_detection_ms } = this.#options;
@@ -107,37 +110,46 @@ export class Members {
     ).length;
   }
 
-  /** Whether a member lacks log entries and has stored none for the detection period. Only a leader knows. */
+  /**
+   * Whether a member is behind and hasn't stored any entries for the detection period. Only the leader can
+   * tell.
+   */
   stalls(member: string): boolean {
     return this.#stalledMembers.has(member, this.#updatedAt);
   }
 
-  /** Whether a member says that it lacks entries which it had confirmed. Only a leader knows. */
+  /**
+   * Whether a member has reported losing entries that it had acknowledged. Only the leader receives these
+   * reports.
+   */
   hasLostEntries(member: string): boolean {
     const { raft, peers } = this.#options;
     return peers.lostEntries.has(member) && raft.status.role === "leader";
   }
 
-  /** Whether this replica applies no entries although there are some to apply. */
+  /** Whether this replica has stopped making progress even though there are entries to apply. */
   get stuck(): boolean {
     const { id, raft } = this.#options;
     const reported = this.#stalledFor !== undefined && this.#stalledFor === raft.status.leader;
     return reported || this.#ownStall.has(id, this.#updatedAt);
   }
 
-  /** A leader says whether this replica stores no entries. */
+  /** Records the leader's report of whether this replica has stalled. */
   reportStalled(by: string, stalled: boolean): void {
     if (by === this.#options.raft.status.leader) this.#stalledFor = stalled ? by : undefined;
   }
 
-  /** The group is idle from now on, so silence does not count. */
+  /** Resets stall detection when the cluster goes idle, since no progress is expected then. */
   onQuiesced(): void {
     this.#stalledMembers.reset();
     this.#ownStall.reset();
     this.#stalledFor = undefined;
   }
 
-  /** Looks for partitions, as often as the detection period needs. `now` is on the engine's clock. */
+  /**
+   * Checks for partitions and stalls, at most once per heartbeat interval. `now` comes from the engine's
+   * clock.
+   */
   update(now: number): void {
     const { id, raft, peers, leadership, heartbeat_ms, partition_detection_ms, observe, cutOff } =
       this.#options;
@@ -146,7 +158,8 @@ export class Members {
     this.#updatedAt = now;
     const { status } = raft;
     const progress = status.role === "leader" ? status.progress : new Map<string, Progress>();
-    // On a thin line, a large entry takes longer than the detection period. Its wait is no stall of either side.
+    // On a slow link, sending a large entry can take longer than the detection period. Don't count that as a
+    // stall on either side.
     const isReceiving = (member: string): boolean => peers.congested_ms(member) > partition_detection_ms / 2;
     const positions = new Map(Array.from(progress, ([member, { matched }]) => [member, matched]));
     const receiving = [...positions.keys()].filter(isReceiving);

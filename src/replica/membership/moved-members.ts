@@ -1,9 +1,12 @@
 /**
- * Finds members whose hosts have new addresses. The log records the address with which a member was added, and `host.json` has one too.
- * Either can be the older one, and during a move they lead to two replicas of one name. So the recorded address applies, unless the
- * member is silent there and the same incarnation answers at the configured one.
+ * Detects members whose hosts have changed address.
  *
- * The leader then records the new address. Routers, and hosts with older files, learn it from the log.
+ * A member has one address in the log and another in `host.json`. Either may be outdated, and during a
+ * migration they can point to two different replicas with the same name. So we use the one in the log, unless
+ * the member doesn't respond there and the same incarnation responds at the configured one.
+ *
+ * The leader then records the new address in the log, from which routers and hosts with an outdated
+ * `host.json` learn it.
  */
 import { idOf, nameOf } from "../../protocol/replica-id.ts";
 import type { Introduction } from "../bootstrap.ts";
@@ -14,14 +17,14 @@ export interface MovedMembersOptions {
   readonly configured: ReadonlyMap<string, string>;
   readonly recorded: (member: string) => string | undefined;
   readonly introductionAt: (member: string, address: string) => Promise<Introduction | undefined>;
-  /** Proposes the address if this replica leads. */
+  /** Proposes the new address, if this replica is the leader. */
   readonly record: (member: string, address: string) => Promise<unknown>;
   readonly log: (text: string) => void;
 }
 
 export class MovedMembers {
   readonly #options: MovedMembersOptions;
-  /** For each member that has moved, the recorded address that it has left. */
+  /** The outdated recorded address of each member that has moved. */
   readonly #left = new Map<string, string | undefined>();
   readonly #recording = new Set<string>();
 
@@ -29,7 +32,9 @@ export class MovedMembers {
     this.#options = options;
   }
 
-  /** The new address of a member, until the log records another one than before. */
+  /**
+   * Returns a moved member's new address. This override applies only until the address in the log changes.
+   */
   addressOf(member: string): string | undefined {
     if (!this.#left.has(member)) return undefined;
     if (this.#left.get(member) === this.#options.recorded(member)) return this.#alternativeOf(member);
@@ -37,19 +42,22 @@ export class MovedMembers {
     return undefined;
   }
 
-  /** Looks for these silent members at their configured addresses. */
+  /** Checks whether any of these unresponsive members has moved to its configured address. */
   async search(silent: readonly string[]): Promise<void> {
     await Promise.all(silent.map((member) => this.#lookFor(member)));
     for (const member of this.#left.keys()) this.#record(member, this.addressOf(member));
   }
 
-  /** A peer has found this replica at a new address. A leader has no other evidence that its own record is old. */
+  /**
+   * Handles a peer's report that it reached us at a new address. This is the only way for a leader to learn
+   * that its own recorded address is outdated.
+   */
   foundAt(address: string): void {
     const { id } = this.#options;
     if (address === this.#alternativeOf(id)) this.#record(id, address);
   }
 
-  /** The configured address, if the log has another URL. */
+  /** Returns the member's configured address, if the log records a different URL. */
   #alternativeOf(member: string): string | undefined {
     const recorded = this.#options.recorded(member);
     const configured = this.#options.configured.get(nameOf(member));
@@ -64,7 +72,7 @@ export class MovedMembers {
       const introduction = await introductionAt(member, at);
       return introduction === undefined || idOf(introduction) !== member;
     };
-    // A member that has only paused may now answer at both addresses.
+    // Recheck the old address too, because a member that was only paused may now respond at both.
     if ((await isAbsent(address)) || !(await isAbsent(left))) {
       this.#left.delete(member);
       return;

@@ -1,7 +1,10 @@
 /**
- * Objects outlive the configuration that created them. After a deployment with another `CLUSTER_ID` or `JURISDICTION`, an old
- * replica still gets its alarms, with the new variables and bindings. It would call the new cluster's replicas and delete its files.
- * So it is retired: it does nothing, and keeps its data until an operator erases it or deploys the old values again.
+ * Deactivates replicas that belong to a previous cluster.
+ *
+ * Durable Objects outlive the configuration that created them. After a deployment that changes `CLUSTER_ID`
+ * or `JURISDICTION`, an old replica still receives its alarms, but with the new settings and bindings. It
+ * would then call the new cluster's replicas and delete its files. Instead, it is "retired": it does nothing,
+ * and keeps its data until an operator erases it or restores the old settings.
  */
 import type { Jurisdiction } from "../../config/regions.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
@@ -22,9 +25,9 @@ function jurisdictionChanged(cluster_id: string, was: string | undefined): strin
 }
 
 /**
- * Why this object is retired; undefined if it belongs to the configured cluster.
+ * Returns the reason why this object is retired, or undefined if it belongs to the configured cluster.
  *
- * @param cluster_id of this object, if it is known
+ * @param cluster_id The ID of the cluster that this object belongs to, if known.
  */
 export function retirementOf(
   store: Store,
@@ -39,9 +42,12 @@ export function retirementOf(
 }
 
 /**
- * Each jurisdiction has its own objects of the same names. So before a founding, the founder asks the object of its name
- * outside all jurisdictions, which runs this function. That object stores the first jurisdiction and nothing else. Returns why
- * the group must not be founded.
+ * Prevents the same cluster ID from being bootstrapped in two jurisdictions. Returns an error message on a
+ * conflict.
+ *
+ * Each jurisdiction has its own set of objects, so before bootstrapping, the first replica calls the object
+ * with the same name outside any jurisdiction. That object runs this function, and stores only the first
+ * jurisdiction that was claimed.
  */
 export function claimJurisdiction(store: Store, { cluster_id, jurisdiction }: Home): string | undefined {
   const wasMember = (store.state("founding") ?? store.state("former")) !== undefined;
@@ -52,7 +58,7 @@ export function claimJurisdiction(store: Store, { cluster_id, jurisdiction }: Ho
   return undefined;
 }
 
-/** What a retired replica has, from its storage alone. */
+/** Reads a retired replica's members and size directly from storage, without starting it. */
 export function describeRetired(store: Store): RetiredReplica {
   const founding = store.state("founding");
   const ids = store.checkpoint === undefined ? [] : [...replicasOf(store.checkpoint.configuration)];

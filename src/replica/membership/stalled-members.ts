@@ -1,4 +1,7 @@
-/** Finds members that make no progress: they lack log entries and have stored none for a detection period. */
+/**
+ * Detects stalled members, meaning those that are behind and haven't stored any entries for a full detection
+ * period.
+ */
 import type { LogIndex } from "../../raft/index.ts";
 
 export class StalledMembers {
@@ -9,7 +12,12 @@ export class StalledMembers {
     this.#detection_ms = detection_ms;
   }
 
-  /** @param positions the last entry that each member has stored, of a log that ends at `last` */
+  /**
+   * Records each member's progress.
+   *
+   * @param positions The last index that each member has stored.
+   * @param last The last index in the log.
+   */
   update(now: number, positions: ReadonlyMap<string, LogIndex>, last: LogIndex): void {
     for (const member of this.#positions.keys()) if (!positions.has(member)) this.#positions.delete(member);
     for (const [member, index] of positions) {
@@ -18,7 +26,7 @@ export class StalledMembers {
     }
   }
 
-  /** The time in which the group was idle does not count. */
+  /** Restarts all measurements, so that idle time doesn't count as a stall. */
   reset(): void {
     this.#positions.clear();
   }

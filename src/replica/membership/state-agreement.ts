@@ -1,7 +1,10 @@
 /**
- * All replicas apply the same log and must have the same state. A replica whose state differs from the majority's refuses requests
- * and does not campaign. If it leads, it first transfers leadership. Then it replaces its tables by those of another member. Its
- * log is correct, so it still stores entries and votes.
+ * Repairs a replica whose state has diverged.
+ *
+ * All replicas apply the same log, so their states should be identical. A replica that differs from the
+ * majority stops serving requests and doesn't campaign. If it is the leader, it transfers leadership. It then
+ * replaces its tables with a copy of another member's. Its log is still correct, so it keeps storing entries
+ * and voting.
  */
 
 import type { OutcomePoint } from "../../protocol/codec.ts";
@@ -15,9 +18,9 @@ import type { SnapshotReceiver } from "../snapshot/snapshot-receiver.ts";
 import type { Store } from "../storage/store.ts";
 import type { Members } from "./members.ts";
 
-/** The pause between attempts to replace the tables. */
+/** The delay between attempts to replace the tables. */
 const RETRY_MS = 10_000;
-/** If no majority agrees on a state, the difference is reported after so long. */
+/** How long to wait for a majority to agree on a state before reporting the divergence anyway. */
 const UNDECIDED_MS = 1_000;
 
 export interface StateAgreementOptions {
@@ -30,21 +33,21 @@ export interface StateAgreementOptions {
   readonly snapshotReceiver: SnapshotReceiver;
   readonly now: () => number;
   readonly log: (text: string) => void;
-  /** Transfers leadership to this member. Resolves with whether it leads. */
+  /** Transfers leadership to a member, and resolves to whether that succeeded. */
   readonly transferLeadership: (successor: string) => Promise<boolean>;
-  /** This replica refuses requests from now on. */
+  /** Called when this replica stops serving requests. */
   readonly stopped: () => void;
-  /** {@link StateAgreement.differences} has grown. */
+  /** Called after {@link StateAgreement.differences} is incremented. */
   readonly counted: () => void;
-  /** This instance must end. */
+  /** Terminates this instance. */
   readonly fail: (error: Error) => void;
 }
 
 export class StateAgreement {
-  /** How many differences this instance has noticed, of its own state or another's. */
+  /** The number of divergences that this instance has detected, in its own state or a peer's. */
   differences = 0;
   readonly #options: StateAgreementOptions;
-  /** The members that differ, as last logged. */
+  /** The names of the diverged members that we last logged. */
   #reported = "";
   #undecidedSince: number | undefined;
   #transferring = false;
@@ -55,7 +58,7 @@ export class StateAgreement {
     this.#options = options;
   }
 
-  /** Why this replica refuses requests. */
+  /** The error to return to requests while this replica's state has diverged. */
   get refusal(): Unavailable | undefined {
     const { differsAt } = this.#options.store;
     if (differsAt === undefined) return undefined;
@@ -63,13 +66,19 @@ export class StateAgreement {
     return { type: "unavailable", code: "state-differs", detail, retry_after_ms: 1_000 };
   }
 
-  /** The leader says that a majority has this digest. */
+  /**
+   * Compares our digest with the majority's, as sent by the leader, and stops serving requests if they
+   * differ.
+   */
   compareWithMajority([index, digest]: OutcomePoint): void {
     const own = this.#options.applier.digests.at(index);
     if (own !== undefined && own !== digest) this.#stop(index);
   }
 
-  /** The digest that a member should have, if it differs from the majority and this leader does not. */
+  /**
+   * Returns the digest that a diverged member should have, if we are the leader and the majority agrees with
+   * us.
+   */
   shouldBe(member: string): OutcomePoint | undefined {
     const { raft, members } = this.#options;
     const { states, configuration } = members;
@@ -80,7 +89,10 @@ export class StateAgreement {
       : undefined;
   }
 
-  /** Must be called after every event. */
+  /**
+   * Checks for diverged members if we are the leader, and otherwise repairs our own state if needed. Call it
+   * after every event.
+   */
   update({ role }: Status): void {
     const { members, store, now } = this.#options;
     if (role === "leader") this.#checkMembers();
@@ -101,7 +113,7 @@ export class StateAgreement {
       return;
     }
     if (verdict.type === "undecided") {
-      // The others' next answers may decide it.
+      // Wait briefly, because the next responses may show who has the majority.
       this.#undecidedSince ??= now();
       if (now() < this.#undecidedSince + UNDECIDED_MS) return;
     }
@@ -122,7 +134,7 @@ export class StateAgreement {
     const successor = majority.find((id) => members.reaches(id)) ?? "";
     void transferLeadership(successor).then((done) => {
       this.#transferring = false;
-      // Ending this instance gives up the leadership too, because the next one does not campaign.
+      // If the transfer fails, give up leadership by restarting. The new instance won't campaign.
       if (!done) fail(new Error(`its state differs from the majority's, and ${successor} did not take over`));
     });
   }
@@ -139,7 +151,10 @@ export class StateAgreement {
     stopped();
   }
 
-  /** Has another member write a checkpoint, and downloads it. The leader is asked first. */
+  /**
+   * Asks another member to write a checkpoint, and downloads it. We try the leader first, and the others on
+   * later attempts.
+   */
   async #replaceState(): Promise<void> {
     const { id, raft, members, peers, snapshotReceiver, applier, store, now } = this.#options;
     if (snapshotReceiver.active) return;
@@ -152,11 +167,15 @@ export class StateAgreement {
     await peers.checkpoint(from);
     const { index } = applier;
     const snapshot = raft.describeSnapshot(index, store.handle(index));
-    // The offer has term 0, because the sender need not lead, and a leader's offer must take priority.
+    // Use term 0, because the sender may not be the leader, and a real offer from the leader must take
+    // priority.
     snapshotReceiver.offered({ type: "snapshot-offer", from, to: id, term: 0, round: 0, snapshot });
   }
 
-  /** Replaces the tables by those of another member, if this replica has applied their last entry as well. */
+  /**
+   * Replaces our diverged tables with the downloaded ones, provided that we have also applied their last
+   * entry. Returns whether it did.
+   */
   install(snapshot: SnapshotDescriptor): boolean {
     const { store, applier, log } = this.#options;
     const { index, term } = snapshot.last;

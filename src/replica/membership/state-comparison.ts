@@ -1,6 +1,7 @@
 /**
- * Lets a leader find out whose state differs. Every member reports a digest of its outcomes with its answers, and the leader
- * compares it with its own digest at the same entry. The majority is right.
+ * Lets the leader determine whose state has diverged. Every member includes a digest of its command outcomes
+ * in its responses, and the leader compares that with its own digest at the same index. If they disagree, the
+ * majority is assumed to be correct.
  */
 
 import type { OutcomePoint } from "../../protocol/codec.ts";
@@ -15,16 +16,16 @@ import type { RecentDigests } from "../consensus/recent-digests.ts";
 export type Verdict =
   /** No member is known to differ. */
   | { readonly type: "equal" }
-  /** These members differ from this replica and a majority. */
+  /** These members have diverged, and a majority agrees with this replica. */
   | { readonly type: "others"; readonly members: readonly string[] }
-  /** These members are a majority with equal states, and this replica differs from them. */
+  /** This replica has diverged, and these members form a majority that agrees on a different state. */
   | { readonly type: "own"; readonly members: readonly string[] }
-  /** These members differ from this replica, and no majority is known. */
+  /** These members disagree with this replica, but neither side has a known majority. */
   | { readonly type: "undecided"; readonly members: readonly string[] };
 
 interface Report {
   readonly point: OutcomePoint;
-  /** The first entry with a difference. Undefined: there is none. */
+  /** The first index at which we saw the member's digest differ from ours, if any. */
   readonly differsSince: LogIndex | undefined;
 }
 
@@ -33,13 +34,16 @@ export class StateComparison {
   readonly #digests: RecentDigests;
   readonly #reports = new Map<string, Report>();
 
-  /** @param own identity of this replica, whose digests these are */
+  /**
+   * @param own This replica's Raft ID.
+   * @param digests This replica's recent digests.
+   */
   constructor(own: string, digests: RecentDigests) {
     this.#own = own;
     this.#digests = digests;
   }
 
-  /** A member reports this digest. */
+  /** Records a member's digest, and compares it with ours at the same index. */
   report(member: string, point: OutcomePoint): void {
     const [index, digest] = point;
     const known = this.#digests.at(index);
@@ -53,7 +57,7 @@ export class StateComparison {
     this.#reports.clear();
   }
 
-  /** No member is known to differ. */
+  /** Whether all reported digests match ours. */
   get areEqual(): boolean {
     return [...this.#reports.values()].every(({ differsSince }) => differsSince === undefined);
   }
@@ -62,7 +66,7 @@ export class StateComparison {
     return this.#reports.get(member)?.differsSince !== undefined;
   }
 
-  /** The digest that a member which differs should have, at the entry of its last report. */
+  /** Returns the digest that a member should have had at the index of its last report. */
   shouldBe(member: string): OutcomePoint | undefined {
     const [index] = this.#reports.get(member)?.point ?? [0];
     const digest = this.#digests.at(index);
@@ -81,13 +85,16 @@ export class StateComparison {
     return { type: "undecided", members: differing };
   }
 
-  /** Whether a majority has another digest than `member` had when it was first seen to differ. */
+  /** Whether a quorum agrees with us at the index where `member` was first seen to diverge. */
   #isOutvoted(member: string, configuration: RaftConfiguration): boolean {
     const since = this.#reports.get(member)?.differsSince ?? Number.POSITIVE_INFINITY;
     return isQuorum(configuration, (id) => id === this.#own || this.#agreesUpTo(id, since));
   }
 
-  /** Digests that are equal at an entry were equal at all entries before it. */
+  /**
+   * Whether a member's state matched ours at `index`. Digests are cumulative, so a match at any later index
+   * implies that.
+   */
   #agreesUpTo(member: string, index: LogIndex): boolean {
     const report = this.#reports.get(member);
     return report !== undefined && report.differsSince === undefined && report.point[0] >= index;

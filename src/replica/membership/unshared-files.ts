@@ -1,7 +1,10 @@
 /**
- * Files on one host's disk and a second member exclude each other. The leader looks for files before it appends the new configuration.
- * A router asks for the sole member after the record of its file is applied, or after a restored part is stored. These steps and the
- * registration of circuits take turns in a {@link GrowthLock}. So whichever comes second sees the first, and is refused.
+ * Prevents a cluster from having both a second member and files on one host's local disk.
+ *
+ * The leader checks for files before it appends a new configuration. Conversely, a router checks that there
+ * is only one member after its file record is applied or a restored part is stored. A {@link GrowthLock}
+ * serializes these checks, along with circuit registration, so whichever operation comes second sees the
+ * first and is rejected.
  */
 import type { Configuration } from "../../config/configuration.ts";
 import { isOnOneHost } from "../../config/file-store.ts";
@@ -15,7 +18,10 @@ import type { QueryAnswers } from "../../state-machine/views.ts";
 const STEPS =
   "add S3_URL, S3_ACCESS_KEY_ID and S3_SECRET_ACCESS_KEY to its variables.json, stop it, run `troika hosts move-files` on its directory, and start it again. Use the same settings on the new hosts (docs/one-server.md#grow-to-three-hosts)";
 
-/** The client repeats its request, and the router then refuses it with `no-file-store`. */
+/**
+ * The response to a circuit registration that raced with adding a member. When the client retries, the router
+ * rejects it with `no-file-store`.
+ */
 export const HAS_GROWN: Declined = {
   type: "unavailable",
   code: "overloaded",
@@ -32,7 +38,10 @@ export class GrowthLock {
     this.#isNeeded = isOnOneHost(file_store);
   }
 
-  /** Whether the command makes the cluster depend on the disk of this host or of the router's, although it names no file. */
+  /**
+   * Whether a proposal needs the lock. Registering a circuit whose results are files makes the cluster depend
+   * on a local disk (ours or the router's), even though the command references no file.
+   */
   guards({ command, disk_host }: Propose): boolean {
     return (
       (this.#isNeeded || disk_host !== undefined) &&
@@ -41,7 +50,7 @@ export class GrowthLock {
     );
   }
 
-  /** Runs `work` when all earlier work has ended. With any other store than the disk, it runs at once. */
+  /** Runs `work` while holding the lock. No locking is needed unless the file store is a local disk. */
   async hold<Result>(work: () => Result | Promise<Result>): Promise<Result> {
     if (!this.#isNeeded) return work();
     const result = this.#last.then(work);
@@ -51,8 +60,10 @@ export class GrowthLock {
 }
 
 /**
- * Returns the only member if neither the committed configuration nor the newest one has another.
- * @param newest the members of the newest configuration in the log
+ * Returns the name of the cluster's only member, or undefined if the committed or latest configuration has
+ * any others.
+ *
+ * @param newest The members of the latest configuration in the log.
  */
 export function soleMember(newest: readonly string[], { members }: StateMachine): ReplicaName | undefined {
   const committed = members.all().flatMap(({ role, replica_id }) => (role === "removed" ? [] : replica_id));
@@ -60,7 +71,10 @@ export function soleMember(newest: readonly string[], { members }: StateMachine)
   return first !== undefined && others.length === 0 ? nameOf(first) : undefined;
 }
 
-/** The tasks of such a circuit could be proved but not completed without a store. */
+/**
+ * Finds a circuit whose results are files. Without a file store, its tasks could be proved but never
+ * completed.
+ */
 function circuitWithResultFiles(machine: StateMachine, cursor = ""): string | undefined {
   const { items, next_cursor } = machine.query({
     type: "circuits",
@@ -71,7 +85,11 @@ function circuitWithResultFiles(machine: StateMachine, cursor = ""): string | un
   return found?.name ?? (next_cursor && circuitWithResultFiles(machine, next_cursor));
 }
 
-/** A restore stores objects before their records, and a sweep deletes them afterwards. A disk that fails may have objects too. */
+/**
+ * Whether the local disk store contains any objects. Checking the file records isn't enough, because objects
+ * can exist without them during a restore or before a sweep. If the disk can't be read, we assume that it has
+ * some.
+ */
 export async function hasUnsharedObjects(configuration: Configuration): Promise<boolean> {
   const store = isOnOneHost(configuration.file_store) ? fileStoreOf(configuration) : undefined;
   return (
@@ -82,7 +100,7 @@ export async function hasUnsharedObjects(configuration: Configuration): Promise<
   );
 }
 
-/** Says why the cluster cannot get a second member, or returns undefined if it can. */
+/** Returns an error message if local files prevent the cluster from adding a second member. */
 export function growthRefusal(
   { file_store }: Configuration,
   members: readonly string[],

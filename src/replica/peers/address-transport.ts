@@ -1,4 +1,4 @@
-/** Calls to replicas wherever they are, and by HTTP to those in other processes. */
+/** Chooses the transport for each peer, and implements the HTTP transport for replicas on other hosts. */
 import type { Configuration } from "../../config/configuration.ts";
 import { HostMismatch } from "../../protocol/host-mismatch.ts";
 import type { JsonText } from "../../protocol/json-text.ts";
@@ -18,9 +18,10 @@ interface Link {
 }
 
 /**
- * Calls each replica where it is now.
+ * Creates a transport that routes each call to the replica's current location, using a Durable Object stub or
+ * HTTP.
  *
- * @param own the replica that calls
+ * @param own Returns the name of the calling replica.
  */
 export function peerTransport(
   env: ReplicaBindings,
@@ -80,7 +81,7 @@ export class AddressTransport implements PeerTransport {
       const answer = await this.#timeouts.limit(mayOvertake ? call() : link.numbering.number(call), timeout);
       return answer as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
-      // Otherwise connections to a silent host would stay open until TCP gives up.
+      // Abort the request, or the connection to an unresponsive host would stay open until TCP times out.
       controller.abort(error);
       throw error;
     }

@@ -1,18 +1,22 @@
 /**
- * Requests to one replica travel over several connections, and a small one may overtake a large one. So the sender numbers them, and
- * the receiver takes them in this order, as an object takes calls on one stub.
+ * Delivers HTTP requests between replicas in order. They use several connections, so a small request can
+ * overtake a large one. The sender therefore numbers them and the receiver reorders them, which matches the
+ * ordering that a Durable Object stub provides.
  */
 
 import { SENDER_HEADER } from "../../protocol/remote-replica.ts";
 import type { ReplicaName } from "../../protocol/rpc.ts";
 import { LazyTimer } from "../../runtime/lazy-timer.ts";
 
-/** `series.oldest.number`: the sender still waits for the answer to `oldest`, and for none before it. */
+/**
+ * The header with a request's position, as `series.oldest.number`. `oldest` is the number of the sender's
+ * oldest request that is still in flight.
+ */
 export const ORDER_HEADER = "x-troika-order";
 
 const SERIES_MAX = 16;
 
-/** Numbers the requests of one sender to one replica. */
+/** Assigns sequence numbers to the requests sent to one replica. */
 export class Numbering {
   readonly #series = crypto.randomUUID();
   readonly #unanswered = new Set<number>();
@@ -31,7 +35,7 @@ export class Numbering {
   }
 }
 
-/** The requests of one sender since it started. */
+/** The reorder buffer for the requests from one sender instance. */
 class Series {
   readonly #gap_timeout_ms: number;
   #next = 0;
@@ -53,7 +57,10 @@ class Series {
     this.#advance(number + 1);
   }
 
-  /** All requests before `next` have been taken, or their sender has given them up. */
+  /**
+   * Releases the requests up to `next`, because all earlier ones have been delivered or abandoned by the
+   * sender.
+   */
   #advance(next: number): void {
     if (next <= this.#next) return;
     this.#next = next;
@@ -66,8 +73,8 @@ class Series {
   }
 
   /**
-   * Takes the requests that have waited long enough. All that are missing before them count as lost at once, because a
-   * partition loses many.
+   * Releases the requests that have timed out waiting for earlier ones. We skip all the gaps before them in
+   * one step, because a partition can lose many requests.
    */
   #takeOverdue(): void {
     const now = Date.now();
@@ -85,15 +92,18 @@ class Series {
 
 export class ArrivalOrder {
   readonly #gap_timeout_ms: number;
-  /** The series of requests, in the order in which they began. */
+  /** The reorder buffers by series ID, oldest first. */
   readonly #series = new Map<string, Series>();
 
-  /** @param gap_timeout_ms how long a request that was lost on its way holds up those that were sent after it */
+  /** @param gap_timeout_ms How long to wait for a missing request before delivering later ones. */
   constructor(gap_timeout_ms: number) {
     this.#gap_timeout_ms = gap_timeout_ms;
   }
 
-  /** Resolves with the sender when the requests before this one have been taken, or are lost. */
+  /**
+   * Waits until all earlier requests have been delivered or presumed lost, and then returns the sender's
+   * name.
+   */
   async take(headers: Headers): Promise<ReplicaName | undefined> {
     const [series = "", oldest, number] = headers.get(ORDER_HEADER)?.split(".") ?? [];
     if (number !== undefined) await this.#seriesOf(series).turn(Number(oldest), Number(number));

@@ -1,24 +1,35 @@
 /**
- * The platform refuses calls that are nested about 16 deep, and takes a call of an object for a part of the newest request that the
- * object has received. So two replicas that call each other, as during a snapshot, go deeper with each turn. Every call therefore
- * says how deep it is. A replica that is too deep holds its calls back until an event from outside arrives, and asks for an alarm,
- * which is such an event.
+ * Keeps calls between replicas below Cloudflare's nesting limit of about 16.
+ *
+ * Cloudflare attributes an object's outgoing calls to the latest request that it received. When two replicas
+ * call each other, as they do during a snapshot transfer, the depth therefore grows with every exchange. To
+ * track this, each call carries its depth. A replica that is too deep holds its calls until an external event
+ * resets the depth, and sets an alarm to make sure that one arrives.
  */
 
-/** The depth of an alarm, or of a request of the router. */
+/** The depth of an external event, meaning an alarm or a request from the router. */
 export const OUTSIDE = 1;
-/** Raft messages may go deeper than other calls. So a follower that downloads waits for alarms, and its leader does not. */
+/**
+ * Raft messages have a higher limit than other calls, so during a snapshot transfer it is the follower that
+ * waits for alarms, and not the leader.
+ */
 const RAFT_DEPTH_MAX = 12;
 const OTHER_DEPTH_MAX = 8;
-/** An object has one alarm, so another part may have replaced it. */
+/**
+ * How often to set the alarm again while calls are held. An object has only one alarm, so other code may have
+ * overwritten ours.
+ */
 const ASK_AGAIN_MS = 1_000;
-/** Longer than a call and the call that it causes take together. */
+/**
+ * How long to remember an outgoing call's depth. This is enough time for the call and any callback that it
+ * triggers.
+ */
 const RECENT_MS = 2_000;
 
 export class CallDepth {
   /** The depth of the newest event. */
   current = OUTSIDE;
-  /** Calls that the platform refused as too deep. */
+  /** The number of calls that Cloudflare has rejected as too deeply nested. */
   errors = 0;
   readonly #setAlarm: () => void;
   readonly #held = new Set<{ readonly path: string; readonly call: () => void }>();
@@ -26,12 +37,15 @@ export class CallDepth {
   #sent = { depth: 0, at: 0 };
   #askedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param setAlarm asks for an alarm at once */
+  /** @param setAlarm Schedules an immediate alarm. */
   constructor(setAlarm: () => void) {
     this.#setAlarm = setAlarm;
   }
 
-  /** An event has come in. Calls that were held back are made in it, before a deeper one can arrive. */
+  /**
+   * Records the depth of an incoming event. Any held calls that are now allowed are made immediately, before
+   * a deeper event can arrive.
+   */
   entered(depth: number): void {
     this.current = depth;
     if (depth === OUTSIDE) this.#askedAt = Number.NEGATIVE_INFINITY;
@@ -43,8 +57,9 @@ export class CallDepth {
   }
 
   /**
-   * A replica of an older release names no depth. It asks for a read index within a client's request. Otherwise it is taken to call
-   * back from within the deepest call that it got lately.
+   * Records the depth of a peer's call. Older releases don't send one, so we estimate it: a read index
+   * request originates from a client request, and anything else is assumed to be nested in our deepest recent
+   * call.
    */
   enteredByPeer(path: string, named: string): void {
     const guessed = path === "/peer/read-index" ? OUTSIDE : this.#sent.depth;
@@ -55,7 +70,7 @@ export class CallDepth {
     return this.current < (path === "/peer" ? RAFT_DEPTH_MAX : OTHER_DEPTH_MAX);
   }
 
-  /** Makes the call as soon as it is allowed, or never if `signal` is aborted before. */
+  /** Defers a call until the depth allows it. The call is dropped if `signal` is aborted first. */
   hold<Answer>(path: string, signal: AbortSignal, call: () => Promise<Answer>): Promise<Answer> {
     if (Date.now() - this.#askedAt >= ASK_AGAIN_MS) {
       this.#askedAt = Date.now();
@@ -68,7 +83,7 @@ export class CallDepth {
     });
   }
 
-  /** The depth of a call that is made now, on a stub that was first used at the depth `ofStub`. */
+  /** Returns the depth of a call made now. `ofStub` is the depth at which its stub was first used. */
   next(ofStub: number): number {
     const depth = Math.max(this.current, ofStub) + 1;
     const at = Date.now();
@@ -76,7 +91,10 @@ export class CallDepth {
     return depth;
   }
 
-  /** A call has failed. If it was too deep, the count here was too low. */
+  /**
+   * Handles a failed call. If Cloudflare rejected it as too deep, our count was too low, so we assume the
+   * maximum.
+   */
   failed(error: unknown): void {
     if (!(error instanceof Error && /depth limit/i.test(error.message))) return;
     this.errors++;

@@ -1,6 +1,6 @@
 /**
- * The calls of one replica to another. {@link PeerCalls} is the contract: callers and handlers are both checked against it.
- * Requests and responses carry a version, because replicas of two versions talk to each other during a deployment.
+ * The RPC interface between replicas. Both callers and handlers are type-checked against {@link PeerCalls}.
+ * Requests and responses carry a version, because different releases talk to each other during a deployment.
  */
 
 import type { Probe, StoreFinding } from "../../files/same-store.ts";
@@ -11,18 +11,24 @@ import type { Grant } from "../consensus/read-index.ts";
 import type { TransferAnswer, TransferRequest } from "../snapshot/snapshot-sender.ts";
 
 export interface PeerCalls {
-  /** Raft messages. */
+  /** Exchanges Raft messages. */
   readonly "/peer": { readonly request: PeerBody; readonly response: PeerAnswer };
   readonly "/peer/ephemeral": { readonly request: PeerBody; readonly response: PeerAnswer };
-  /** An index that makes a read linearizable, from the leader. */
+  /** Asks the leader for the index that a linearizable read must wait for. */
   readonly "/peer/read-index": {
-    /** With the sender's term after the read had begun, and its commit index; absent in requests of older code. */
+    /** `term` and `commit` are the sender's values from after the read started. Older releases omit them. */
     readonly request: PeerBody & { readonly term?: Term; readonly commit?: number };
     readonly response: Grant | PeerRefusal;
   };
-  /** Wakes an idle group, or probes a silent leader. The answer says whether this replica leads, or is about to campaign. */
+  /**
+   * Wakes an idle cluster, or probes a leader that has gone quiet. `roused` is true if the replica is the
+   * leader or is campaigning.
+   */
   readonly "/peer/rouse": {
-    /** With `sleeps_at` it wakes nobody, and `sleeps` says whether this replica is quiescent there. Older code wakes. */
+    /**
+     * If `sleeps_at` is set, the replica stays asleep and just reports in `sleeps` whether it is idle at that
+     * position. Older releases ignore the field and wake up.
+     */
     readonly request: PeerBody & { readonly sleeps_at?: { readonly term: Term; readonly index: number } };
     readonly response:
       | { readonly v: number; readonly roused: boolean; readonly sleeps?: boolean }
@@ -33,23 +39,29 @@ export interface PeerCalls {
     readonly request: PeerBody;
     readonly response: { readonly v: number } | PeerRefusal;
   };
-  /** Part of a snapshot. */
+  /** Downloads part of a snapshot. */
   readonly "/peer/transfer": {
     readonly request: PeerBody & { readonly request: TransferRequest };
     readonly response: { readonly v: number; readonly answer: TransferAnswer } | PeerRefusal;
   };
-  /** Who a replica is, whether it takes part in the group or not. */
+  /** Returns the replica's identity, whether or not it belongs to a cluster. */
   readonly "/peer/hello": {
-    /** With `probe`, it also looks for that in its file store. Releases up to 0.7.0 ignore the field. */
+    /**
+     * If `probe` is set, the replica also looks for that object in its file store. Releases up to 0.7.0
+     * ignore it.
+     */
     readonly request: { readonly probe?: Probe };
     readonly response: Introduction & { readonly file_store?: StoreFinding };
   };
-  /** The group was founded, or the replica that is told has lost its storage. */
+  /**
+   * Delivers the founding record, from which the receiver learns that the cluster was bootstrapped, or that
+   * it has lost its storage.
+   */
   readonly "/peer/found": { readonly request: FoundingMessage; readonly response: { readonly v: number } };
   readonly "/peer/member": { readonly request: MemberCommand; readonly response: MemberCommandAnswer };
 }
 
-/** A founding, as it is sent. */
+/** The founding record as it is sent to another replica. */
 export interface FoundingMessage extends Founding {
   /** The incarnation under which the group knows the receiver. */
   readonly known_as?: string;
@@ -67,7 +79,7 @@ export type MemberCommandAnswer =
   | {
       readonly v: number;
       readonly type: "done";
-      /** The number of clients' requests that the replica still works on. */
+      /** The number of client requests that the replica is still processing. */
       readonly in_flight: number;
     }
   | { readonly v: number; readonly type: "mismatch"; readonly detail: string };

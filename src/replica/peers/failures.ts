@@ -1,8 +1,8 @@
-/** Why a call to another replica failed. */
+/** Error types for failed calls to other replicas. */
 
-/** The peer has answered that it takes no messages. */
+/** The peer responded, but rejected our messages. */
 export class PeerRefusalError extends Error {
-  /** The peer will never take messages. */
+  /** Whether the peer will keep rejecting them. */
   readonly permanent: boolean;
 
   constructor(detail: string, permanent: boolean) {
@@ -11,5 +11,8 @@ export class PeerRefusalError extends Error {
   }
 }
 
-/** The connection was refused or broken, as when the process of the peer has ended. A peer that is only slow or silent does not cause it. */
+/**
+ * The connection was refused or reset, usually because the peer's process has exited. Timeouts don't cause
+ * this error.
+ */
 export class NoConnection extends Error {}

@@ -1,4 +1,4 @@
-/** Delays and drops messages between this replica and its peers, in both directions, as an operator asked for a test. */
+/** Delays and drops messages to and from this replica's peers, for an operator's failure drills. */
 import { sleep } from "../../protocol/sleep.ts";
 import type { FaultState } from "../storage/store.ts";
 
@@ -13,13 +13,19 @@ export class FaultInjector {
     return this.#fault().isolated;
   }
 
-  /** Whether {@link passes} must be called. Without a fault it is skipped, so that no message waits even for a promise. */
+  /**
+   * Whether messages must go through {@link passes}. Callers skip it otherwise, to avoid even the cost of an
+   * `await`.
+   */
   get degraded(): boolean {
     const { delay_ms, drop_rate } = this.#fault();
     return delay_ms > 0 || drop_rate > 0;
   }
 
-  /** Carries one message in one direction. Resolves when it arrives, or with false if it is lost. */
+  /**
+   * Simulates the one-way delivery of a message. Resolves to true after the configured delay, or to false if
+   * the message is dropped.
+   */
   async passes(): Promise<boolean> {
     const { delay_ms, drop_rate } = this.#fault();
     if (Math.random() < drop_rate) return false;

@@ -1,12 +1,15 @@
 /**
- * The round trips from a host to the other hosts. Hosts do not adapt their timeouts, so they tell the operator when the profile is too
- * fast for the distance. The figures change no timeout.
+ * Measures round-trip times to the other hosts. Self-hosted replicas don't adapt their timeouts, so the
+ * measurements are used only to warn the operator if the profile's timeouts are too short.
  */
 import { GEO_STICKINESS_MS } from "../../config/configuration.ts";
 import { nameOf } from "../../protocol/replica-id.ts";
 import type { Distance } from "../../protocol/rpc.ts";
 
-/** The shortest of this many calls counts, because a new connection, a pause or a large transfer delays single calls. */
+/**
+ * We use the fastest of this many calls, because any one can be delayed by connection setup, a pause or a
+ * large transfer.
+ */
 const SAMPLES = 3;
 
 /** The longest round trip that leaves a leader time for a write and for jitter. */
@@ -30,7 +33,10 @@ export class RoundTrips {
     this.#options = options;
   }
 
-  /** Measures a call to `peer`, which resolves with undefined if it gets no answer. */
+  /**
+   * Times a call to `peer`. No sample is recorded if it resolves to undefined, which means that the peer
+   * didn't respond.
+   */
   async time<Answer>(peer: string, call: () => Promise<Answer | undefined>): Promise<Answer | undefined> {
     const { now } = this.#options;
     const startedAt = now();
@@ -43,7 +49,7 @@ export class RoundTrips {
     return answer;
   }
 
-  /** Forgets the peers that are silent or no longer members. */
+  /** Discards the samples of the peers that match `isGone`. */
   forget(isGone: (peer: string) => boolean): void {
     for (const peer of this.#samples.keys()) if (isGone(peer)) this.#samples.delete(peer);
   }

@@ -1,4 +1,7 @@
-/** How replicas reach each other. Every transport must pass the tests in test/replica/peer-transport.ts. */
+/**
+ * The transport interface for calls between replicas, and its Durable Object implementation. Every transport
+ * must pass the tests in test/replica/peer-transport.ts.
+ */
 
 import type { JsonText } from "../../protocol/json-text.ts";
 import type { ReplicaName, ReplicaStub } from "../../protocol/rpc.ts";
@@ -7,17 +10,20 @@ import { LazyTimer } from "../../runtime/lazy-timer.ts";
 import type { CallDepth } from "./call-depth.ts";
 import type { PeerCalls } from "./calls.ts";
 
-/** How long a call may take from its start, in ms. A function is asked again when that time is over, and may then allow more. */
+/**
+ * A call's timeout in milliseconds. If it is a function, it is evaluated again on expiry, and can extend the
+ * timeout.
+ */
 export type Timeout = number | (() => number);
 
 export interface PeerTransport {
   /**
-   * Calls to the same replica arrive in the order in which they were made, except around a failure or a change of depth. Rejects
-   * without an answer within `timeout`. The outcome of a call that was rejected is unknown.
+   * Calls a replica. Calls to the same replica arrive in order, except around a failure or a change in call
+   * depth. Rejects if there is no response within `timeout`. A rejected call may still have been delivered.
    *
-   * @param to Raft identity of a member, or name of a replica
-   * @param address where it is; by default where the group or the configuration knows it
-   * @param mayOvertake the call need not wait for earlier ones that are slow or lost
+   * @param to A member's Raft ID, or a replica's name.
+   * @param address Overrides the replica's recorded or configured address.
+   * @param mayOvertake Allows the call to be delivered ahead of earlier ones that are slow or lost.
    */
   ask<Path extends keyof PeerCalls>(
     to: string,
@@ -29,10 +35,13 @@ export interface PeerTransport {
   ): Promise<JsonText<PeerCalls[Path]["response"]>>;
 }
 
-/** After `.overloaded` a replica gets no calls for so long. The pause doubles until it answers. */
+/** The initial backoff after an `.overloaded` error. It doubles until the replica responds. */
 const OVERLOAD_PAUSE_MS_MIN = 100;
 const OVERLOAD_PAUSE_MS_MAX = 2_000;
-/** The platform may keep the depth of a stub's first call for all later ones. Up to this depth that does no harm. */
+/**
+ * Cloudflare may apply the depth of a stub's first call to all its later calls. Stubs created up to this
+ * depth are safe to keep using.
+ */
 const SHALLOW = 3;
 
 interface Channel {
@@ -43,7 +52,10 @@ interface Channel {
 export class StubTransport implements PeerTransport {
   readonly #getStub: GetStub<ReplicaStub>;
   readonly #depth: CallDepth;
-  /** Each replica has one channel, because only calls on the same stub arrive in order. It is replaced when a call fails. */
+  /**
+   * One stub per replica, because ordering is guaranteed only for calls on the same stub. It is replaced
+   * after a failure.
+   */
   readonly #channels = new Map<ReplicaName, Channel>();
   readonly #overloaded = new Map<ReplicaName, { readonly pause_ms: number; readonly until: number }>();
   readonly #timeouts = new Timeouts();
@@ -74,7 +86,7 @@ export class StubTransport implements PeerTransport {
       this.#overloaded.delete(name);
       return answer as JsonText<PeerCalls[Path]["response"]>;
     } catch (error) {
-      // The call is aborted, or it would go on using one of the six connections that may wait for a response.
+      // Abort the call to free its connection, since an object may have only six outstanding.
       controller.abort(error);
       if (this.#channels.get(name) === channel) this.#channels.delete(name);
       this.#depth.failed(error);
@@ -105,17 +117,19 @@ export class StubTransport implements PeerTransport {
 }
 
 /**
- * Calls to this origin can be answered in a header. The release before and other hosts are called at another one, and read only
- * bodies. No host can have this name (RFC 2606).
+ * By using this origin, a caller signals that it can read the response from a header. Older releases and
+ * other hosts use a different origin, and only read bodies. No real host can have this name (RFC 2606).
  */
 const ORIGIN = "https://peer.invalid";
-/** Short answers travel in this header, because reading the body of a response costs a third of a call. */
+/** The header that carries short responses. Reading a response body accounts for a third of a call's cost. */
 export const ANSWER_HEADER = "x-troika-answer";
 const HEADER_CHARACTERS_MAX = 4_096;
-/** Only such texts pass through a header unchanged. */
+/** Matches text that survives being sent in a header: printable ASCII with no leading or trailing spaces. */
 const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
 
-/** The depth is the query of the URL, which costs less than a header. */
+/**
+ * Makes a call through a stub. The call depth is sent as the query string, which is cheaper than a header.
+ */
 async function fetchAnswer(
   stub: ReplicaStub,
   path: string,
@@ -128,16 +142,16 @@ async function fetchAnswer(
   if (response.ok) return response.text();
   await response.body?.cancel();
   if (response.status !== 404) throw new Error(`it returned HTTP ${response.status}`);
-  // A replica of the release before knows only the method.
+  // Older releases accept peer calls only through the RPC method.
   const answer = await stub.ask(path, init.body);
   if (answer === undefined) throw new Error("it is not accepting messages from its peers");
   return answer;
 }
 
 /**
- * Answers a call of another replica.
+ * Builds the HTTP response to a peer's call.
  *
- * @param answer undefined: a fault keeps this replica from hearing its peers
+ * @param answer The response text, or undefined if fault injection has cut this replica off from its peers.
  */
 export function respond({ url }: Request, answer: string | undefined): Response {
   if (answer === undefined) return new Response(null, { status: 503 });
@@ -146,7 +160,10 @@ export function respond({ url }: Request, answer: string | undefined): Response 
     : new Response(answer);
 }
 
-/** The timer outlasts the calls, and keeps the object from hibernating until it has fired. */
+/**
+ * The longest that we set the timer for. It can outlive the calls, and the object can't hibernate until it
+ * fires.
+ */
 const TIMER_MS_MAX = 1_000;
 
 interface Waiting {
@@ -160,8 +177,8 @@ function msOf(timeout: Timeout): number {
 }
 
 /**
- * Gives up on calls that are not answered in time. One timer serves all calls: a timer for each call would cost more than the rest
- * of the call, and timers of calls that are over would delay the heartbeat's timer on a busy machine.
+ * Enforces call timeouts with a single shared timer. A timer per call would cost more than the call itself,
+ * and on a busy machine, the leftover timers of finished calls would delay heartbeats.
  */
 export class Timeouts {
   readonly #waiting = new Set<Waiting>();
@@ -178,7 +195,7 @@ export class Timeouts {
     });
   }
 
-  /** The timer fires at `until` or earlier. */
+  /** Ensures that the timer fires no later than `until`. */
   #arm(until: number): void {
     if (until >= this.#due) return;
     const now = Date.now();

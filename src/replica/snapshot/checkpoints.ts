@@ -1,7 +1,7 @@
 /**
- * Checkpoints: from time to time the changed records are written to their tables, with the position in the log, in one
- * transaction. They are frequent and therefore short. Log entries up to a checkpoint are deleted, except for the newest, which
- * followers may still need.
+ * Writes checkpoints and compacts the log. A checkpoint writes all changed records to their tables, along
+ * with the log position, in one transaction. We take them often, so that each is small. The log entries that
+ * a checkpoint covers are then deleted, except for a tail that slow followers may still need.
  */
 
 import type { Configuration } from "../../config/configuration.ts";
@@ -14,11 +14,14 @@ import type { Store } from "../storage/store.ts";
 import { Purge } from "./purge.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 
-/** A snapshot being sent postpones checkpoints up to this limit: writing more records at once would take too long. */
+/**
+ * A snapshot transfer can postpone checkpoints only until this many records have changed. A larger checkpoint
+ * would take too long.
+ */
 const POSTPONED_CHANGES_MAX = 20_000;
-/** The most rows of the log that one event deletes. */
+/** The maximum number of log rows to delete in one event. */
 const COMPACTED_ROWS_MAX = 32;
-/** A checkpoint that failed is repeated in so many parts, and so is each part that fails. */
+/** A failed checkpoint is split into this many parts and retried. If a part fails, we split again. */
 const PIECES = 8;
 
 export interface CheckpointsOptions {
@@ -29,7 +32,7 @@ export interface CheckpointsOptions {
   readonly now: () => number;
   readonly observe: (observation: Observation) => void;
   readonly log: (text: string) => void;
-  /** How sending a snapshot to this peer has ended. */
+  /** Reports the result of sending a snapshot to a peer. */
   readonly sent: (peer: string, result: "delivered" | "failed") => void;
   /** Whether this replica is receiving a snapshot. */
   readonly downloading: () => boolean;
@@ -39,7 +42,7 @@ export class Checkpoints {
   readonly sender: SnapshotSender;
   readonly #options: CheckpointsOptions;
   readonly #purge: Purge;
-  /** Deleted entries that were not reported yet. */
+  /** The number of entries deleted since the last `log.compacted` event. */
   #removed = 0;
 
   constructor(options: CheckpointsOptions) {
@@ -49,7 +52,7 @@ export class Checkpoints {
     this.#purge = new Purge(options.store, options.applier, checkpoint, options.downloading);
   }
 
-  /** The last entry in the newest checkpoint; 0 before the first. */
+  /** The last log index that the latest checkpoint covers, or 0 if there is none. */
   get index(): number {
     return this.#options.store.checkpoint?.last.index ?? 0;
   }
@@ -73,20 +76,25 @@ export class Checkpoints {
     return this.#purge.step(() => this.#options.raft.wakeAt === undefined) || wrote;
   }
 
-  /** Writes a checkpoint in the middle of an event that applies many entries, if memory does not allow waiting for its end. */
+  /**
+   * Writes a checkpoint in the middle of an event, if the pending changes are too large to wait until it
+   * finishes.
+   */
   takeIfLarge(): boolean {
     const bytes = this.pendingBytes;
     if (bytes < PENDING_BYTES_MAX && !this.#options.applier.hasSkipped) return false;
     return (bytes >= POSTPONED_BYTES_MAX || !this.sender.pinned(this.#options.now())) && this.take();
   }
 
-  /** Size of the entries that are applied and in no checkpoint, and of large records that they changed. */
+  /** The size of the entries applied since the last checkpoint, plus any large records that they changed. */
   get pendingBytes(): number {
     const { store, applier } = this.#options;
     return store.log.bytesBetween(this.index, applier.index) + applier.stateMachine.changedBytes;
   }
 
-  /** Entries that cannot be deleted, also those that are not applied. */
+  /**
+   * The number of log entries after the last checkpoint, including unapplied ones. These can't be compacted.
+   */
   get entriesSinceCheckpoint(): number {
     return this.#options.store.log.lastIndex - this.index;
   }
@@ -103,8 +111,8 @@ export class Checkpoints {
   }
 
   /**
-   * Recovers from a checkpoint that failed: rebuilds the state from the checkpoint before it, and writes checkpoints after
-   * fewer entries. Throws if that fails for a single entry.
+   * Recovers from a failed checkpoint by replaying the log from the previous one, and writing several smaller
+   * checkpoints along the way. Throws if even a single entry's checkpoint fails.
    */
   #writeInPieces(error: unknown): void {
     const { applier, log } = this.#options;
@@ -139,7 +147,7 @@ export class Checkpoints {
         sender.active ? (table, key, body) => sender.recordChanging(table, key, body) : undefined,
       );
     } catch (error) {
-      // The changes that the receivers would get were rolled back.
+      // Abort all transfers, because they have already accounted for changes that were just rolled back.
       sender.abortAll();
       throw error;
     }
@@ -148,7 +156,8 @@ export class Checkpoints {
 
   #compactLog(): boolean {
     const { store, observe } = this.#options;
-    // The tables that will replace this replica's need the entries after them.
+    // Don't compact while our state has diverged, because we will need to replay the log on top of the
+    // replacement tables.
     if (store.differsAt !== undefined || !this.#worthCompacting) return false;
     this.#removed += store.compactLog(this.#lastCompactable, COMPACTED_ROWS_MAX);
     if (!this.#worthCompacting) {
@@ -158,7 +167,7 @@ export class Checkpoints {
     return true;
   }
 
-  /** The last entry that followers do not need. */
+  /** The last index that can be compacted while still keeping a tail for slow followers. */
   get #lastCompactable(): number {
     const { store, configuration } = this.#options;
     const tail = Math.max(
@@ -168,12 +177,15 @@ export class Checkpoints {
     return Math.min(tail, this.index);
   }
 
-  /** Compaction waits until it frees enough rows, because each run writes one more row in `state`. */
+  /**
+   * Whether compacting would free enough to be worthwhile. Each compaction costs an extra row write in
+   * `state`.
+   */
   get #worthCompacting(): boolean {
     const { store, configuration } = this.#options;
     const rows = store.log.rowsThrough(this.#lastCompactable);
     if (rows >= COMPACTED_ROWS_MAX) return true;
-    // Rows of large batches are few and hold much.
+    // With large batches, even a few rows can hold a lot of data.
     const entries = this.#lastCompactable - store.log.firstIndex + 1;
     const bytes = store.log.bytesBetween(store.log.firstIndex - 1, this.#lastCompactable);
     return rows > 0 && (entries >= configuration.checkpoint_entries / 2 || bytes >= PENDING_BYTES_MAX);

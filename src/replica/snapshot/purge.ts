@@ -1,11 +1,12 @@
 /**
- * Removes this replica's copies of erased inputs when the state says so (`state-machine/state/erasures.ts`). Its progress is not
- * stored: after a start or a snapshot it looks again, and usually finds nothing.
+ * Removes leftover copies of erased inputs from this replica's storage, when the state machine requests it
+ * (see `state-machine/state/erasures.ts`). Progress isn't persisted. After a restart or snapshot, we simply
+ * check again, and usually find nothing to do.
  */
 import type { Applier } from "../consensus/apply.ts";
 import type { Store } from "../storage/store.ts";
 
-/** One event rewrites about a megabyte. */
+/** The number of segments to rewrite per event, which is about one megabyte. */
 const SEGMENTS_AT_ONCE = 8;
 
 export class Purge {
@@ -13,12 +14,18 @@ export class Purge {
   readonly #applier: Applier;
   readonly #checkpoint: () => boolean;
   readonly #downloading: () => boolean;
-  /** Staged tables outlive purges up to this entry: after a start, their download may go on. */
+  /**
+   * Purges up to this index leave a partly downloaded snapshot alone, because its download may resume after a
+   * restart.
+   */
   #stagedKeptThrough: number | undefined;
-  /** For the records in use, this has the entry up to which the log is purged, and the segments that are left. */
+  /**
+   * The index up to which the log has been purged, and the segments still to purge. It is keyed by the record
+   * store, so that it resets when that is replaced.
+   */
   readonly #progress = new WeakMap<object, { readonly index: number; readonly segments: number[] }>();
 
-  /** @param checkpoint writes a checkpoint, unless that has to wait */
+  /** @param checkpoint Tries to write a checkpoint, and returns whether it did. */
   constructor(store: Store, applier: Applier, checkpoint: () => boolean, downloading: () => boolean) {
     this.#store = store;
     this.#applier = applier;
@@ -27,19 +34,22 @@ export class Purge {
   }
 
   /**
-   * Does the next part of a purge. Returns whether anything was written.
+   * Performs the next step of a purge. Returns whether anything was written.
    *
-   * @param isLast whether no timer runs, so that no event may follow
+   * @param isLast Whether this may be the last event for a while, because no timer is running. If so, we
+   *   finish the purge now.
    */
   step(isLast: () => boolean): boolean {
     const store = this.#store;
     const { rowsWritten } = store;
     const index = this.#applier.stateMachine.erasures.purged_index;
     this.#stagedKeptThrough ??= index;
-    // The tables that will replace this replica's need the entries after them.
+    // Don't purge while our state has diverged, because we will need to replay the log on top of the
+    // replacement tables.
     if (index === 0 || store.differsAt !== undefined) return false;
     if (index > this.#stagedKeptThrough && !this.#downloading()) {
-      // This replica has caught up without them, so no later download would replace their rows.
+      // We caught up without the partly downloaded snapshot, so no later download would overwrite the inputs
+      // in it.
       store.dropStaged();
       this.#stagedKeptThrough = index;
     }

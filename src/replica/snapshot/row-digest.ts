@@ -1,7 +1,6 @@
 /**
- * The number and a digest of a set of rows, independent of their order: replicas with the same rows have the same digest, and a
- * change of one row does not need the others. It detects rows that were lost, repeated, outdated or corrupted. It is not
- * cryptographic.
+ * An order-independent checksum and count of a set of rows, which can be updated one row at a time. It
+ * detects missing, duplicated, outdated and corrupted rows, but isn't cryptographically secure.
  */
 import type { TableRow } from "../storage/table-set.ts";
 

@@ -1,6 +1,7 @@
 /**
- * One download of another replica's tables: the records in chunks, the changes made meanwhile, and at the end, while the sender's
- * tables are pinned, the live records and arrivals. It is complete only if the number and the digest of all rows are the sender's.
+ * A single attempt to download another replica's tables. It fetches the records in chunks, along with any
+ * that change in the meantime. It then pins the sender's tables and fetches the live records and the arrival
+ * index. The download succeeds only if the row counts and digests match the sender's.
  */
 import type { SnapshotDescriptor } from "../../raft/index.ts";
 import { checkSegment } from "../storage/record-pages.ts";
@@ -14,27 +15,27 @@ import {
 import { type RowsCheck, RowsDigest } from "./row-digest.ts";
 import type { TransferAnswer, TransferRequest, TransferStep } from "./snapshot-sender.ts";
 
-/** After so many chunks of records, changes are downloaded. */
+/** How many chunks of records to download between requests for changes. */
 const CHUNKS_BETWEEN_CHANGES = 16;
-/** Rows of an earlier download that are compared at once. The sender's chunks are not larger. */
+/** How much data from an earlier download to compare per request. This matches the sender's chunk size. */
 const HELD_CHARACTERS = 256 * 1024;
 
 export interface SnapshotDownloadOptions {
   readonly tables: TableSet;
-  /** Runs `work`, which returns the rows written, in a transaction. */
+  /** Runs `work` in a transaction. `work` returns the number of rows that it wrote. */
   readonly fill: (work: () => number) => void;
   readonly ask: (request: TransferRequest) => Promise<TransferAnswer>;
-  /** Sends a request without waiting for its answer. */
+  /** Sends a request without waiting for the response. */
   readonly tell: (request: TransferRequest) => void;
 }
 
 export type DownloadOutcome =
   | { readonly type: "complete"; readonly snapshot: SnapshotDescriptor }
-  /** The sender does not know this download any more. */
+  /** The sender has dropped its state for this download, so it must start over. */
   | { readonly type: "forgotten" }
   | Differs;
 
-/** The rows that arrived are not the sender's. */
+/** The downloaded rows don't match the sender's count or digest. */
 interface Differs {
   readonly type: "differs";
   readonly detail: string;
@@ -65,7 +66,11 @@ export class SnapshotDownload {
     this.#options.tell(this.#request({ type: "end", result }));
   }
 
-  /** @throws {Unreadable} for rows that only newer code can read */
+  /**
+   * Runs the download to completion.
+   *
+   * @throws {Unreadable} If the rows are in a format from a newer release.
+   */
   async run(): Promise<DownloadOutcome> {
     if (!(await this.#downloadRecords())) return { type: "forgotten" };
     for (;;) {
@@ -85,7 +90,7 @@ export class SnapshotDownload {
     }
   }
 
-  /** False if the sender does not know this download any more. */
+  /** Downloads all records. Returns false if the sender has dropped this download. */
   async #downloadRecords(): Promise<boolean> {
     const { tables, fill } = this.#options;
     let after: RecordPosition = FIRST_POSITION;
@@ -126,7 +131,9 @@ export class SnapshotDownload {
     return answer;
   }
 
-  /** These rows change often, so they are always downloaded as a whole. */
+  /**
+   * Downloads the `live` or `arrivals` table. Their rows change often, so we always fetch them from scratch.
+   */
   async #downloadNumbered(type: "live" | "arrivals"): Promise<Unfinished | Differs | undefined> {
     const { tables, fill } = this.#options;
     fill(() => tables.clearNumbered(type));
@@ -145,7 +152,7 @@ export class SnapshotDownload {
     }
   }
 
-  /** Records that have changed since they were sent. */
+  /** Applies updates to records that have changed since we downloaded them. */
   #applyChanges(rows: readonly TableRow[]): void {
     const { tables, fill } = this.#options;
     for (const row of rows) {

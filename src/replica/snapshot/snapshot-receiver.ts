@@ -1,7 +1,9 @@
 /**
- * Takes snapshots that a leader offers: downloads the leader's tables into staged tables, and passes the snapshot to the Raft core
- * when they are complete. The tables in use do not change until then. An interrupted download leaves its rows for the next one,
- * also after a restart. Most of them need not be sent again, because ended tasks do not change.
+ * Receives the snapshots that the leader offers. It downloads the leader's tables into a staging copy, and
+ * passes the snapshot to the Raft core once that is complete. The current tables are untouched until then.
+ *
+ * An interrupted download leaves its rows for the next attempt, even across a restart. Most of them can be
+ * reused, because finished tasks don't change.
  */
 
 import { nextTurn } from "../../protocol/next-turn.ts";
@@ -14,16 +16,19 @@ import type { TransferAnswer, TransferRequest } from "./snapshot-sender.ts";
 
 const ATTEMPTS_MAX = 20;
 const ATTEMPT_PAUSE_MS = 100;
-/** The most downloads for one offer. A download starts again if the sender was restarted, or its tables change too fast. */
+/**
+ * The maximum number of download attempts per offer. A download starts over if the sender restarts or its
+ * tables change too quickly.
+ */
 const STARTS_MAX = 3;
 
 export interface SnapshotReceiverOptions {
   readonly store: Store;
-  /** Resolves with undefined if the sender could not be reached. */
+  /** Sends a request to the snapshot's sender. Resolves to undefined if it is unreachable. */
   readonly ask: (sender: string, request: TransferRequest) => Promise<TransferAnswer | undefined>;
-  /** The staged tables are complete: the core decides whether they replace those in use. */
+  /** Called when the staged tables are complete. The Raft core decides whether to install them. */
   readonly install: (offer: SnapshotOffer) => void;
-  /** The storage failed. */
+  /** Called after a storage error. */
   readonly failed: (error: unknown) => void;
   readonly log: (text: string) => void;
 }
@@ -34,9 +39,15 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #offer: SnapshotOffer | undefined;
   #closed = false;
-  /** Ends the wait for the sender's answer. A new leader may be unable to commit until this replica has its snapshot. */
+  /**
+   * Stops waiting for the current sender. We switch promptly, because a new leader may be unable to commit
+   * until we have its snapshot.
+   */
   #stopWaiting = (): void => {};
-  /** Writes have set this download back. If it went on pausing for them, it might never end. */
+  /**
+   * Whether concurrent writes have forced this download to redo work. If so, we stop yielding to them, or it
+   * might never finish.
+   */
   #overtaken = false;
 
   constructor(options: SnapshotReceiverOptions) {
@@ -51,7 +62,10 @@ export class SnapshotReceiver {
     this.#closed = true;
   }
 
-  /** Starts a download, unless one is in progress: the core repeats offers. */
+  /**
+   * Handles a snapshot offer. The Raft core resends offers, so a duplicate doesn't restart a download in
+   * progress.
+   */
   offered(offer: SnapshotOffer): void {
     const { from, term } = offer;
     const known = this.#offer;
@@ -109,7 +123,7 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Repeats the request until there is an answer. */
+  /** Sends a request, retrying until the sender responds or we run out of attempts. */
   async #ask(from: string, request: TransferRequest): Promise<TransferAnswer> {
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       const answer = await new Promise<TransferAnswer | undefined>((resolve, reject) => {
@@ -126,7 +140,7 @@ export class SnapshotReceiver {
     throw new Aborted(`${from} is not responding`);
   }
 
-  /** A newer leader's offer replaces this one. */
+  /** Aborts the download if this replica has stopped, or a newer leader has offered a snapshot. */
   #throwIfSuperseded(from: string): void {
     if (this.#closed) throw new Aborted("this replica was stopped");
     if (this.#offer?.from !== from) throw new Aborted(`${this.#offer?.from} offered a different snapshot`);

@@ -1,8 +1,10 @@
 /**
- * Sends a snapshot without a copy of the tables: another replica downloads them in chunks, in the order of their row keys, while
- * checkpoints go on. Records that a checkpoint changes are sent again. At the end the receiver pins the tables: checkpoints wait
- * while it downloads the last changes and the live records, and then it has a whole checkpoint. The number and the digest of the
- * rows are updated with every change, and the receiver compares them at the end.
+ * Serves snapshots directly from the current tables, without copying them.
+ *
+ * The receiver downloads the records in chunks, in row key order, while we keep writing checkpoints. Any
+ * record that changes after it was sent is sent again. Finally, the receiver "pins" the tables, which
+ * postpones checkpoints while it fetches the last changes and the live records. That leaves it with one
+ * consistent checkpoint. We maintain a running row count and digest, which the receiver verifies at the end.
  */
 import type { SnapshotDescriptor } from "../../raft/index.ts";
 import { ROW_BYTES_MAX } from "../limits.ts";
@@ -22,12 +24,15 @@ export type TransferStep =
   | {
       readonly type: "records";
       readonly after: RecordPosition;
-      /** Rows that the receiver has from an earlier download. They are not sent again if they are the same here. */
+      /**
+       * A digest of the rows that the receiver already has from an earlier download. We skip them if ours
+       * match.
+       */
       readonly held?: RowsCheck & { readonly through: RecordPosition };
     }
-  /** Records that checkpoints have changed since the last request. */
+  /** Requests the records that checkpoints have changed since they were sent. */
   | { readonly type: "changes" }
-  /** Asks for the changes too, and makes checkpoints wait from now on. */
+  /** Like `changes`, but also pins the tables once no changes remain. */
   | { readonly type: "pin" }
   | { readonly type: "live"; readonly after: number }
   | { readonly type: "arrivals"; readonly after: number }
@@ -36,7 +41,10 @@ export type TransferStep =
 export interface TransferRequest {
   /** The id of the download, which the receiver chooses. */
   readonly transfer: string;
-  /** Number of the request. A repeated one gets the same answer again, because the first may have been lost. */
+  /**
+   * The request's sequence number. A retry with the same number gets the same response, in case the first one
+   * was lost.
+   */
   readonly nth: number;
   readonly step: TransferStep;
 }
@@ -45,42 +53,51 @@ export type TransferAnswer =
   | {
       readonly type: "rows";
       readonly rows: readonly TableRow[];
-      /** Nothing follows. */
+      /** Whether this step has no more rows to send. */
       readonly done: boolean;
-      /** The receiver's rows are the same as here. */
+      /** Set if the receiver's `held` rows match ours. */
       readonly same?: true;
-      /** The checkpoint that the tables hold. It answers `pin` once there are no more changes. */
+      /** The checkpoint that the pinned tables represent. Returned by `pin` once no changes remain. */
       readonly snapshot?: SnapshotDescriptor;
-      /** The digest of all records, all live rows or all arrivals. It comes with the last of them. */
+      /** The digest of all records, live rows or arrivals. Included in the final response for each. */
       readonly check?: RowsCheck;
     }
-  /** `unknown`: the download has to start again. `moved`: there was a checkpoint, the tables have to be pinned again. */
+  /**
+   * `unknown` means that the download must start over. `moved` means that a checkpoint was written, so the
+   * receiver must pin the tables again.
+   */
   | { readonly type: "unknown" | "moved" };
 
 const CHUNK_CHARACTERS = 256 * 1024;
-/** A chunk ends with the row that fills it. */
+/** The maximum size of a response. A chunk can exceed its target size by one row. */
 export const ANSWER_CHARACTERS_MAX = CHUNK_CHARACTERS + ROW_BYTES_MAX;
 const CHANGES_PER_CHUNK = 1_000;
-/** A receiver with more changes to download is too slow, and has to start again. */
+/** A receiver that falls this many changes behind is too slow, and has to start over. */
 const CHANGES_MAX = 20_000;
-/** The tables stay pinned this long after each request, because a long backlog would outlast any fixed time. */
+/**
+ * How long the tables stay pinned after each request. Each request renews the pin, because a large backlog
+ * could exceed any fixed limit.
+ */
 const PINNED_MS = 10_000;
 const TRANSFER_TIMEOUT_MS = 30_000;
-/** An offer has failed if the receiver requests nothing for so long. */
+/** An offer is reported as failed if the receiver makes no request for this long. */
 const OFFER_TIMEOUT_MS = 1_000;
 
 interface Transfer {
   readonly id: string;
   readonly changes: Map<string, readonly [table: StoredTable, key: string]>;
-  /** Records up to here were sent or are among the changes; undefined once that is true of all. */
+  /**
+   * The position up to which records have been sent or queued in `changes`. Undefined once we have reached
+   * the end.
+   */
   after: RecordPosition | undefined;
-  /** The digest of the records up to `after`, as they are here. */
+  /** The digest of our current records up to `after`. */
   readonly records: RowsDigest;
   /** Digest of the live rows or arrivals sent so far. */
   numbered: RowsDigest;
   askedAt: number;
   pinnedAt: number | undefined;
-  /** The newest request and its answer. */
+  /** The last request's number and response, cached for retries. */
   answered: { readonly nth: number; readonly answer: TransferAnswer } | undefined;
 }
 
@@ -96,7 +113,7 @@ export class SnapshotSender {
     this.#ended = ended;
   }
 
-  /** Whether checkpoints have to wait. */
+  /** Whether a receiver has pinned the tables, so that checkpoints should wait. */
   pinned(now: number): boolean {
     this.#dropStale(now);
     for (const { pinnedAt } of this.#transfers.values()) {
@@ -109,9 +126,12 @@ export class SnapshotSender {
     this.#offered.set(peer, now);
   }
 
-  /** Reports offers without a download as failed. The Raft core repeats them, and a slow receiver goes on with the first one. */
+  /**
+   * Reports offers as failed if the receiver isn't downloading. The Raft core then offers again, which
+   * doesn't interrupt a receiver that is merely slow.
+   */
   endStaleOffers(now: number): void {
-    // A download that was given up must not keep the group awake.
+    // An abandoned download must not keep the cluster awake.
     this.#dropStale(now);
     for (const [peer, heardAt] of this.#offered)
       if (now - heardAt > OFFER_TIMEOUT_MS) this.#endOffer(peer, "failed");
@@ -122,11 +142,11 @@ export class SnapshotSender {
     return this.#transfers.size > 0;
   }
 
-  /** A checkpoint is about to write the row of this record, or to delete it. */
+  /** Updates the transfers in progress before a checkpoint writes or deletes a record. */
   recordChanging(table: StoredTable, key: string, body: string | null): void {
     const place = rowKey(table, key);
     for (const [peer, transfer] of this.#transfers) {
-      // The download has not reached this record yet, and will get it as it is then.
+      // The download hasn't reached this record yet, so it will pick up the new version anyway.
       if (transfer.after !== undefined && isAfter([table, place], transfer.after)) continue;
       const before = this.#store.records.tableSet.record(table, key);
       if (before !== undefined) transfer.records.remove(["records", table, key, before]);
@@ -136,12 +156,12 @@ export class SnapshotSender {
     }
   }
 
-  /** Receivers have to pin the tables again. */
+  /** Invalidates all pins, so that receivers have to pin the tables again. */
   checkpointWritten(): void {
     for (const transfer of this.#transfers.values()) transfer.pinnedAt = undefined;
   }
 
-  /** Receivers have to start again. */
+  /** Drops all transfers, so that receivers have to start over. */
   abortAll(): void {
     this.#transfers.clear();
   }
@@ -209,7 +229,7 @@ export class SnapshotSender {
     if (held !== undefined) {
       const theirs = rows.filter((row) => !isAfter(positionOf(row), held.through));
       const digest = RowsDigest.of(theirs);
-      // If this chunk ends before their rows do, the digests differ.
+      // If our chunk doesn't cover all of their rows, the digests won't match, and we just send the chunk.
       if (digest.equals(held)) {
         transfer.records.merge(digest);
         transfer.after = held.through;

@@ -1,10 +1,13 @@
-/** Gauges of the backlog, for autoscalers and alerts. */
+/** Backlog metrics for autoscalers and alerts. */
 import type { Configuration } from "../../config/configuration.ts";
 import { circuitsOf } from "../../proofs/index.ts";
 import type { CircuitCounts, StateMachine } from "../../state-machine/index.ts";
 import { family, gauge } from "../../telemetry/prometheus.ts";
 
-/** A circuit without tasks has zeros, because an autoscaler takes a missing series for an error. */
+/**
+ * Renders the backlog gauges. Circuits with no tasks report zero, because autoscalers treat a missing series
+ * as an error.
+ */
 export function backlogMetrics(
   stateMachine: StateMachine,
   configuration: Configuration,

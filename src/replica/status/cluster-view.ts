@@ -1,4 +1,7 @@
-/** The group as one replica knows it: members and their logs, tolerated failures, and warnings for operators. */
+/**
+ * Builds one replica's view of the cluster: its members and their progress, its failure tolerance, and
+ * warnings for operators.
+ */
 
 import { type ClusterView, NOT_FINALIZED } from "../../api/members.ts";
 import { replicaNames } from "../../config/configuration.ts";
@@ -16,7 +19,9 @@ import { tokenPositionOf } from "./tokens.ts";
 
 type MemberView = ClusterView["members"][number];
 
-/** A log whose time is ahead by less than this needs no warning, because the clocks catch up within seconds. */
+/**
+ * We warn only if log time is at least this far ahead, because a smaller skew corrects itself within seconds.
+ */
 const LOG_AHEAD_MS_MIN = 5_000;
 
 export function clusterOf(view: ReplicaView): ClusterView {
@@ -50,9 +55,9 @@ export function clusterOf(view: ReplicaView): ClusterView {
     configuration_index: engine.stateMachine.members.index,
     voters: voters.length,
     quorum: Math.max(...groups.map((group) => majorityOf(group.length))),
-    /** Failures of voters that the group tolerates while all of them can be reached. */
+    /** How many voter failures the cluster can tolerate when all voters are healthy. */
     failure_tolerance: Math.min(...groups.map((group) => group.length - majorityOf(group.length))),
-    /** This counts only the voters that can be reached now, and is negative without a quorum. */
+    /** How many more failures it can tolerate right now. Negative if it has no quorum. */
     failures_tolerated_now: leads
       ? Math.min(...groups.map((group) => reached(group) - majorityOf(group.length)))
       : null,
@@ -74,7 +79,7 @@ export function clusterOf(view: ReplicaView): ClusterView {
   };
 }
 
-/** Who leads, and whether writes can be committed. */
+/** Reports who the leader is, and whether writes can be committed. */
 export function leadershipOf(view: ReplicaView): Leadership {
   const { name, engine } = view;
   if (!engine) return { name, term: 0, leads: false, ready: false };
@@ -96,7 +101,10 @@ export function leadershipOf(view: ReplicaView): Leadership {
   };
 }
 
-/** While a member is being replaced by one of the same name, requests still go to the voter. */
+/**
+ * Returns the members' recorded addresses by name. While a voter is being replaced by a learner with the same
+ * name, the voter's address wins.
+ */
 function addressesOf({ members, stateMachine }: Engine): Pick<Leadership, "addresses"> {
   const { configuration, ids } = members;
   const addresses: Record<string, string> = {};
@@ -122,7 +130,7 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
   const own = id === engine.id;
   const progress: Progress | undefined = leads ? status.progress.get(id) : undefined;
   const heardAt = engine.peers.heardAt(id);
-  // In an idle group no member sends anything: the time before it became idle counts.
+  // Members send nothing while idle, so judge reachability as of when the cluster went idle.
   const since = engine.quiescence.idleSince ?? now;
   const known =
     own ||
@@ -140,10 +148,10 @@ function memberView(view: ReplicaView, engine: Engine, id: string): MemberView {
           : "learner",
     region: engine.stateMachine.members.location(node_id) ?? named ?? null,
     address: engine.stateMachine.members.address(id) ?? configuration.addresses.get(node_id) ?? null,
-    // Up to where its log is known to match the leader's; null where this replica cannot know.
+    // The last index known to match the leader's log, or null if this replica can't tell.
     match_index: own ? view.store.log.lastIndex : (progress?.matched ?? null),
     last_contact_ms_ago: own || heardAt === 0 ? null : now - heardAt,
-    // Null where this replica cannot know: followers hear only the leader.
+    // Null if this replica can't tell, since followers only hear from the leader.
     reachable: known ? own || since - heardAt <= configuration.partition_detection_ms : null,
   };
 }
@@ -176,7 +184,7 @@ function warningsOf(
   for (const member of views) {
     const { node_id, reachable, role, incarnation } = member;
     const other = views.some((one) => one !== member && one.node_id === node_id);
-    // That an old replica is silent while it is being replaced needs no action.
+    // Don't warn about an unresponsive replica that is already being replaced.
     if (reachable === false && (!other || role === "learner"))
       warnings.push(unresponsiveWarning(node_id, silent_ms));
     if (other && role === "learner") {
@@ -200,7 +208,7 @@ function clockWarnings({ wrong, log_ahead_ms }: LogClock): readonly string[] {
   ];
 }
 
-/** Members that answer and store no entries. */
+/** Returns warnings for members that are reachable but aren't storing entries. */
 function stallsOf(
   views: readonly MemberView[],
   { members, raft }: Engine,
@@ -217,7 +225,7 @@ function stallsOf(
   });
 }
 
-/** Members whose state differs although they have applied the same entries. */
+/** Returns warnings for members whose state has diverged. */
 function differencesOf({ members, agreement }: Engine): readonly string[] {
   if (agreement.refusal !== undefined) return [agreement.refusal.detail];
   const verdict = members.states.verdict(members.configuration);

@@ -33,7 +33,10 @@ export function fileWarnings(usage: FileUsage | undefined): readonly string[] {
   ];
 }
 
-/** The files stay below their limit, so the warning comes when a tenth is left, or less than a file of average size needs. */
+/**
+ * Warns when file storage is nearly full. Usage rarely reaches the limit exactly, so we warn when less than
+ * 10% is left, or an average file would no longer fit.
+ */
 export function roomWarnings(
   usage: FileUsage | undefined,
   { file_storage_mb }: Configuration,

@@ -1,6 +1,6 @@
 /**
- * The bodies of health and status. They need neither a leader nor a quorum. Names and order of the fields are a stable contract:
- * scripts read them.
+ * Builds the health and status responses, which work without a leader or quorum. Users' scripts depend on the
+ * names and order of the fields, so keep them stable.
  */
 
 import type { Health, Status } from "../../api/cluster.ts";
@@ -19,9 +19,9 @@ export interface ReplicaView {
   readonly store: Store;
   readonly engine: Engine | undefined;
   readonly founding_id: string | undefined;
-  /** Why this replica takes no part in the group. */
+  /** The reason why this replica isn't participating in the cluster, if any. */
   readonly declined: Unavailable | undefined;
-  /** The replica has failed several times in a row, and is not started now. */
+  /** Whether the replica is staying offline after repeated failures. */
   readonly failed: boolean;
   readonly fault: FaultState;
   /** The time on the steady clock. */
@@ -51,7 +51,7 @@ const REASONS: Readonly<Record<Exclude<Condition, "healthy">, string>> = {
     "this replica has not applied its committed log entries for several seconds: check its log for the cause",
 };
 
-/** Whether this replica can, as far as it knows, have a write committed now. */
+/** Classifies this replica's health, based on whether it believes that a write could commit right now. */
 function conditionOf(view: ReplicaView): Condition {
   const { engine } = view;
   if (!engine) return "cut-off";
@@ -89,7 +89,7 @@ function addressOf(name: string | undefined, configuration: Configuration): stri
   if (name === undefined) return "";
   const { local_port_base } = configuration;
   const place = replicaNames(configuration).indexOf(name);
-  // Only the founding replicas have ports of their own.
+  // In a local cluster, only the initial replicas have their own ports.
   if (local_port_base === undefined || place < 0) return name;
   return `${name}:${local_port_base + place}`;
 }

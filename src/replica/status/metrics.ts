@@ -1,4 +1,7 @@
-/** A replica's metrics in Prometheus text. The names are a stable contract. */
+/**
+ * Renders a replica's metrics in the Prometheus text format. The metric names are a public interface, so keep
+ * them stable.
+ */
 
 import { nameOf } from "../../protocol/replica-id.ts";
 import { type Status, votersOf } from "../../raft/index.ts";
@@ -14,15 +17,19 @@ import { fileMetrics } from "./files.ts";
 import { partitionState, type ReplicaView } from "./health.ts";
 import { settingsMetrics } from "./settings.ts";
 
-/** Label of workers that are no longer registered. No worker can have this name. */
+/**
+ * The label for workers that are no longer registered. It isn't a valid worker name, so it can't collide with
+ * one.
+ */
 const GONE = "(removed)";
 const STATES: readonly Status["role"][] = ["follower", "pre-candidate", "candidate", "leader", "learner"];
 
 export async function metricsOf(view: ReplicaView): Promise<string> {
-  // The file is read last, because the engine may change meanwhile.
+  // Read the engine's metrics before awaiting any files, because the engine may change in the meantime.
   const text = stateMetrics(view);
   const [reported] = view.engine?.stateMachine.backups ?? [];
-  // The job of a host counts only once it has also saved the server's settings.
+  // Prefer the time from the host's backup job, which isn't complete until it has also saved the server's
+  // settings.
   const last_ms = (await view.configuration.lastBackup?.()) ?? reported?.time;
   const backup = family(
     "troika_backup_completed_seconds",
@@ -50,7 +57,7 @@ function stateMetrics(view: ReplicaView): string {
   const configuration = status?.configuration;
   const voters = configuration ? votersOf(configuration) : [];
   const members = engine?.members.ids.length ?? 0;
-  // A replica and its replacement have the same name.
+  // Deduplicate, because a replica and its replacement have the same name.
   const peers = [...new Set(engine?.members.ids.map(nameOf))].filter((peer) => peer !== name);
   const silent = engine?.linkCheck.silent.map(nameOf) ?? [];
   const totals = engine?.metrics.save() ?? new Totals(store.state("metrics")?.series);
@@ -59,10 +66,10 @@ function stateMetrics(view: ReplicaView): string {
     ...Object.entries(counts?.tasks_assigned ?? {}),
     ...(before === 0 ? [] : [[GONE, before] as const]),
   ];
-  /** A metric of the group: the same on every replica that has applied the same entries. */
+  /** Renders a cluster-wide metric, which is the same on all replicas that have applied the same entries. */
   const shared = (type: Plain, metric: string, help: string, value = 0) =>
     family(metric, type, help, [[value]]);
-  /** A metric of this replica. */
+  /** Renders a per-replica metric, with a `node` label. */
   const own = (type: Plain, metric: string, help: string, value = 0) =>
     family(metric, type, help, [[value, node]]);
   return [
@@ -325,7 +332,7 @@ function stateMetrics(view: ReplicaView): string {
   ].join("");
 }
 
-/** Records with a limited lifetime: their number and their limits. */
+/** Renders the usage and limits for operations and idempotency keys. */
 function retentionMetrics(stateMachine: StateMachine | undefined): string {
   const operations = stateMachine?.operationSpace;
   return [

@@ -1,4 +1,4 @@
-/** What a replica contributes to the overview: itself, and the cluster as it knows it. */
+/** Builds a replica's part of the cluster overview: its own status, and its view of the cluster. */
 import { headline } from "../../api/headline.ts";
 import type { CircuitOverview } from "../../api/overview.ts";
 import { validText } from "../../api/valid-text.ts";
@@ -13,19 +13,21 @@ import { clusterOf, leadershipOf, unresponsiveWarning } from "./cluster-view.ts"
 import { partitionState, type ReplicaView, reasonOf } from "./health.ts";
 import { settingsReport } from "./settings.ts";
 
-/** Bounds the size of the overview, in which a circuit needs at most 350 bytes. */
+/** The maximum number of circuits in the overview. Each adds up to 350 bytes. */
 const CIRCUITS_MAX = 200;
 const FAILING_WORKERS_MAX = 10;
 
 let process_id: string | undefined;
 
-/** The runtime gives no random numbers while a module loads. */
+/**
+ * Generates the process ID lazily, because workerd doesn't allow random numbers during module initialization.
+ */
 function processId(): string {
   process_id ??= crypto.randomUUID();
   return process_id;
 }
 
-/** @param engine the engine of `view`. Only a replica that takes part in the cluster can report */
+/** Builds this replica's report. It requires a running engine, so `engine` must be `view.engine`. */
 export async function reportOf(view: ReplicaView, engine: Engine): Promise<ReplicaReport> {
   const { voters, quorum, failures_tolerated_now, warnings, refusals, members } = clusterOf(view);
   const region = members.find(({ node_id }) => node_id === view.name)?.region;
@@ -53,7 +55,7 @@ export async function reportOf(view: ReplicaView, engine: Engine): Promise<Repli
     process_id: view.configuration.hosts?.own && processId(),
     distance: engine.roundTrips.excessive,
     backup: backups[0] ?? (expects_backup ? null : undefined),
-    // This comes last, because the engine may change while the file is read.
+    // Keep the awaits last, because the engine may change while we read these files.
     ...(await settingsReport(view.configuration)),
     last_backup_ms: await view.configuration.lastBackup?.(),
   };

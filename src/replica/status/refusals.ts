@@ -1,4 +1,7 @@
-/** The lasting reasons for which a cluster with a leader refuses new tasks. They follow from the state, so an idle replica knows them too. */
+/**
+ * Lists the ongoing conditions that make an otherwise healthy cluster reject new tasks. They are derived from
+ * the state, so an idle replica can report them too.
+ */
 import { limitRefusal } from "../../state-machine/state/file-usage.ts";
 import type { Engine } from "../engine.ts";
 import { Admission } from "../leader/admission.ts";
@@ -19,7 +22,8 @@ export function refusalsOf({ configuration, store }: ReplicaView, engine: Engine
     admission.stateFull,
     admission.logFull,
     tasks >= max_backlog && `the backlog has reached ${max_backlog} tasks (MAX_BACKLOG): ${remedy}`,
-    // The backlog stays below this limit, so it counts as full when a task of its average size does not fit.
+    // The backlog rarely reaches this limit exactly, so treat it as full once an average task would no longer
+    // fit.
     bytes + bytes / Math.max(1, tasks) > max_backlog_bytes &&
       `the backlog's inputs have reached the limit of ${max_backlog_bytes} bytes (MAX_BACKLOG_BYTES): ${remedy}`,
     unfinishedImport !== undefined && "an import is still in progress",

@@ -1,4 +1,7 @@
-/** What a host tells of its settings and tokens, so that routers and alerts can compare the hosts. */
+/**
+ * Reports a host's settings and token digests, so that routers and alerts can detect mismatches between
+ * hosts.
+ */
 import type { Configuration } from "../../config/configuration.ts";
 import { NOTHING_PENDING } from "../../config/pending-settings.ts";
 import { sharedSettings } from "../../config/shared-settings.ts";
@@ -7,7 +10,10 @@ import { isInstallerToken } from "../../config/tokens.ts";
 import type { ReplicaReport } from "../../protocol/rpc.ts";
 import { family } from "../../telemetry/prometheus.ts";
 
-/** A host that cannot read its tokens accepts none, and reports no digest. */
+/**
+ * Builds the settings section of a replica's report. If the host can't read its tokens, it accepts none, and
+ * the digests are omitted.
+ */
 export async function settingsReport(
   configuration: Configuration,
 ): Promise<

@@ -1,4 +1,7 @@
-/** What a replica tells routers about its table of tokens. `src/router/cluster-client/token-copy.ts` draws the conclusions. */
+/**
+ * Reports the state of a replica's token table to routers, which use it to validate their caches (see
+ * `src/router/cluster-client/token-copy.ts`).
+ */
 
 import { secretOf } from "../../config/tokens.ts";
 import type { Leadership, TokenTable } from "../../protocol/rpc.ts";
@@ -11,7 +14,7 @@ export function tokenPositionOf(
   { founding_id, store }: ReplicaView,
   engine: Engine,
 ): Required<Leadership>["tokens"] {
-  // A newer instance of this replica may have stored a revocation.
+  // Make sure that we haven't been replaced by a newer instance, which may have stored a revocation.
   store.assertCurrentInstance();
   const { index } = engine.stateMachine.tokens;
   const isUnsure =
@@ -20,7 +23,7 @@ export function tokenPositionOf(
   return { founding_id, index, logged, id: engine.id, voters: votersOf(engine.members.configuration) };
 }
 
-/** Rejects if the host can't read its tokens. */
+/** Returns the secrets in this host's `TROIKA_TOKENS`. Rejects if the host can't read them. */
 export async function variableSecretsOf({ configuration }: ReplicaView): Promise<readonly TokenSecret[]> {
   const { currentTokens, tokens } = configuration;
   return ((currentTokens === undefined ? tokens : await currentTokens()) ?? []).map(secretOf);

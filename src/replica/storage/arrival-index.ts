@@ -1,13 +1,16 @@
-/** Ids of tasks in their order of arrival, 512 to a row. An SQL index would cost a row for each task. */
+/**
+ * An index of task IDs in submission order. It packs 512 IDs into each row (a "bucket"), because a SQL index
+ * would cost a billed row write per task.
+ */
 import { checkVersion, PLAIN_PAGES } from "../../protocol/versions.ts";
 import { firstMatch } from "../../state-machine/state/binary-search.ts";
 import type { TableSet } from "./table-set.ts";
 
 const BUCKET_TASKS = 512;
-/** Rows that one checkpoint examines for deleted tasks. */
+/** The maximum number of buckets that one checkpoint scans for deleted tasks. */
 const EXAMINED_MAX = 4;
 
-/** Reads which of these tasks exist. */
+/** Looks up a batch of tasks, and returns a predicate that tells whether each one exists. */
 type Existing = (task_ids: readonly string[]) => (task_id: string) => boolean;
 
 export interface Arrival {
@@ -17,7 +20,7 @@ export interface Arrival {
 
 interface Bucket {
   readonly number: number;
-  /** Sequences of its first and last task. */
+  /** The sequence numbers of the bucket's first and last tasks. */
   readonly first: number;
   readonly last: number;
 }
@@ -32,7 +35,7 @@ export class ArrivalIndex {
   #changed = false;
   /** Buckets that may hold deleted tasks, in the order in which they are examined. */
   readonly #doubtful = new Set<Bucket>();
-  /** The task that was deleted last, if that was after the last write. */
+  /** The sequence number of the most recently deleted task, if any has been deleted since the last write. */
   #removed: number | undefined;
   #hasRemoved = false;
 
@@ -49,7 +52,7 @@ export class ArrivalIndex {
     this.#newest = this.#read(newest);
   }
 
-  /** Sequences never go backwards. */
+  /** Appends a task. Throws if its sequence number is lower than the previous task's. */
   add(arrival: Arrival): void {
     const last = this.#newest.at(-1);
     if (last !== undefined && arrival.sequence < last.sequence) {
@@ -59,7 +62,7 @@ export class ArrivalIndex {
     this.#changed = true;
   }
 
-  /** A task was deleted. */
+  /** Marks a deleted task's bucket for cleanup. */
   removed(sequence: number): void {
     this.#removed = sequence;
     this.#hasRemoved = true;
@@ -68,7 +71,7 @@ export class ArrivalIndex {
     if (bucket !== undefined) this.#doubtful.add(bucket);
   }
 
-  /** Tasks that arrived before `before`, newest first. Some of them may be deleted. */
+  /** Yields the tasks that arrived before `before`, newest first. Some may have been deleted since. */
   *newest(before: number): Iterable<Arrival> {
     yield* backwards(this.#newest, before);
     for (let at = this.#full.length - 1; at >= 0; at--) {
@@ -77,7 +80,7 @@ export class ArrivalIndex {
     }
   }
 
-  /** Tasks that arrived after `after`, oldest first. Some of them may be deleted. */
+  /** Returns the tasks that arrived after `after`, oldest first. Some may have been deleted since. */
   oldest(after: number, limit: number): readonly Arrival[] {
     const found: Arrival[] = [];
     const take = (arrivals: readonly Arrival[]): void => {
@@ -98,14 +101,15 @@ export class ArrivalIndex {
       rows += this.#put(this.#number, tasks);
       const bucket = { number: this.#number, first: sequence(tasks, 0), last: sequence(tasks, -1) };
       this.#full.push(bucket);
-      // Its first tasks may have been deleted before its last one arrived.
+      // Some of this bucket's tasks may have been deleted before it filled up.
       if (this.#hasRemoved) this.#doubtful.add(bucket);
       this.#number++;
       this.#newest = this.#newest.slice(BUCKET_TASKS);
     }
     if (this.#changed) rows += this.#put(this.#number, this.#newest);
     this.#changed = false;
-    // A restart forgets which buckets are doubtful. So each write after a deletion also takes one that its sequence picks.
+    // The cleanup queue doesn't survive a restart. To reach those buckets eventually, each write after a
+    // deletion also checks an arbitrary one.
     const picked = this.#removed === undefined ? undefined : this.#full[this.#removed % this.#full.length];
     if (picked !== undefined) this.#doubtful.add(picked);
     this.#removed = undefined;
@@ -113,7 +117,10 @@ export class ArrivalIndex {
     return rows;
   }
 
-  /** Deletes a bucket without tasks, and writes it again if at most a quarter of them is left, which costs few rows. */
+  /**
+   * Removes deleted tasks from a bucket, and deletes it if it is empty. To save writes, we do nothing until
+   * at most a quarter of its tasks remain.
+   */
   #thin(bucket: Bucket, existing: Existing): number {
     this.#doubtful.delete(bucket);
     const tasks = this.#read(bucket);

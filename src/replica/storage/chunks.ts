@@ -1,4 +1,4 @@
-/** Rows read in chunks. */
+/** Reads table rows in chunks of bounded size. */
 import { ROW_BYTES_MAX } from "../limits.ts";
 
 interface Selection {
@@ -13,15 +13,16 @@ const ROWS_MAX = 1_000;
 const ROWS_FIRST = 8;
 
 /**
- * The first rows whose bodies fit, but at least one. Their sizes are read first: a cursor that is not read to its end keeps its
- * table locked, and the table could not be dropped.
+ * Reads as many rows as fit in `charactersMax`, but always at least one. We query their sizes first instead
+ * of stopping early, because an unfinished cursor keeps its table locked, so that it can't be dropped.
  */
 export function readChunk<Row extends Record<string, string | number | null>>(
   sql: SqlStorage,
   { columns, from, bindings }: Selection,
   charactersMax: number,
 ): readonly Row[] {
-  // SQLite reads a whole text to tell its length, so few more rows are measured than fit.
+  // SQLite has to read an entire string to get its length, so raise the limit gradually to avoid measuring
+  // many more rows than fit.
   for (let limit = ROWS_FIRST; ; limit = Math.min(5 * limit, ROWS_MAX)) {
     const query = `SELECT iif(body = '', ${ROW_BYTES_MAX}, length(body)) AS size ${from} LIMIT ${limit}`;
     const sizes = sql.exec<{ size: number }>(query, ...bindings).toArray();

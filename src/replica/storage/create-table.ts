@@ -1,6 +1,9 @@
-/** Creates tables that do not exist yet. A start creates none, and one query finds that out, which is faster than one for each table. */
+/**
+ * Creates missing tables. At startup they usually all exist, and listing them once is faster than running
+ * `CREATE TABLE IF NOT EXISTS` for each.
+ */
 
-/** Does nothing if there is such a table already. */
+/** Creates a table unless it already exists. */
 export type CreateTable = (name: string, definition: string) => void;
 
 export function tableNames(sql: SqlStorage): readonly string[] {

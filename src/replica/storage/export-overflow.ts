@@ -1,6 +1,7 @@
 /**
- * Old values of records that have changed while an export is read, as far as memory cannot hold them. They may be inputs that are
- * erased by now, so they are deleted when the export ends, and when the next instance starts.
+ * On-disk overflow for the old versions of records that change during an export, once they no longer fit in
+ * memory. They may include inputs that have since been erased, so we delete them when the export finishes,
+ * and at startup.
  */
 import type { Overflow } from "../../state-machine/state/read-snapshot.ts";
 import { partsOf } from "./long-bodies.ts";
@@ -18,8 +19,8 @@ export class ExportOverflow implements Overflow {
   #bytes = 0;
 
   /**
-   * @param database_bytes_max nothing is kept in a database that is larger
-   * @param grew the rows take so much more of the database; less if negative
+   * @param database_bytes_max The database size above which nothing more is stored.
+   * @param grew Called with each change in the overflow's size, which is negative when it is cleared.
    */
   constructor(sql: SqlStorage, export_id: string, database_bytes_max: number, grew: (bytes: number) => void) {
     this.#grew = grew;
@@ -46,7 +47,8 @@ export class ExportOverflow implements Overflow {
       this.#grew(bytes);
       return number;
     } catch {
-      // An entry is being applied. It must have the same outcome as on the replicas without an export.
+      // Never throw. This runs while an entry is being applied, whose outcome must be the same as on replicas
+      // that aren't exporting.
       return undefined;
     }
   }
@@ -65,7 +67,8 @@ export class ExportOverflow implements Overflow {
     try {
       this.#sql.exec("DELETE FROM export_overflow WHERE export_id = ?", this.#export_id);
     } catch {
-      // This fails if the replica was removed, or another instance has taken over. Both drop the table.
+      // This fails if the replica was removed or a newer instance has taken over. In both cases, the table is
+      // dropped anyway.
     }
   }
 }

@@ -1,7 +1,8 @@
 /**
- * Failures of a replica. Each ends its instance, so they are stored. A replica that fails several times in a row at the same log
- * entry stays up without taking part, reports the reason, and tries again once a minute. Restarting in a loop would take
- * processor time from the other replicas, and health checks would not see the reason.
+ * Protects a replica from crash loops. Each failure terminates the instance, so we record failures in
+ * storage. After several in a row at the same log entry, the replica stays up without starting its engine,
+ * reports the error, and retries once a minute. A crash loop would take CPU time from the other replicas, and
+ * hide the error from health checks.
  */
 import { VERSION } from "../../config/version.ts";
 import type { Unavailable } from "../../protocol/rpc.ts";
@@ -12,11 +13,11 @@ import type { Failure, Store } from "./store.ts";
 
 const FAILURES_MAX = 3;
 const PAUSE_MS = 60_000;
-/** A failure at the same log entry that comes later than this has another cause. */
+/** Failures that are further apart than this are treated as unrelated, even at the same log entry. */
 const FORGOTTEN_MS = 600_000;
 const REASON_CHARACTERS_MAX = 300;
 
-/** Identifies this version of the code, because failures of other versions do not count. */
+/** Identifies the running release, so that we ignore failures recorded by a different one. */
 const CODE = `${VERSION}, rules ${RULES_VERSION}`;
 
 export class FailureRecord {
@@ -28,18 +29,21 @@ export class FailureRecord {
     this.#now = now;
   }
 
-  /** A failure in the future is not recent either: the wall clock went back. */
+  /**
+   * Returns a failure's age. We use the absolute value so that it doesn't stay recent if the clock is set
+   * back.
+   */
   #age({ at }: Failure): number {
     return Math.abs(this.#now() - at);
   }
 
-  /** The last failure, if it still counts. */
+  /** The last failure, if it is recent and from this release. */
   get #last(): Failure | undefined {
     const { failure } = this.#store;
     return failure?.code === CODE && this.#age(failure) < FORGOTTEN_MS ? failure : undefined;
   }
 
-  /** Why this replica must not be started now. */
+  /** The reason why the engine must not be started right now, if any. */
   get reason(): string | undefined {
     const last = this.#last;
     if (last === undefined || last.count < FAILURES_MAX || this.#age(last) >= PAUSE_MS)
@@ -55,7 +59,11 @@ export class FailureRecord {
     return { type: "unavailable", code: "replica-failed", detail: reason, retry_after_ms: 10_000 };
   }
 
-  /** @param index the last entry that was applied: at a later one it is another failure */
+  /**
+   * Records a failure.
+   *
+   * @param index The last applied index. If it has advanced since the previous failure, the count restarts.
+   */
   add(index: LogIndex, error: string): void {
     const last = this.#last;
     const count = last !== undefined && index <= last.index ? last.count + 1 : 1;

@@ -1,19 +1,20 @@
 /**
- * Keeps the replica of a host whose disk is full from restarting in a loop. The runtime ends its instance at the failed write and
- * tells only the caller, and nothing can be stored. So the entrance for other hosts notes it here, in the memory of the process.
+ * Keeps a self-hosted replica from crash looping when its disk is full. The runtime terminates the instance
+ * at the failed write and reports the error only to the caller, and nothing can be persisted. So the peer
+ * entry point, which sees that error, records it here in process memory.
  */
 import { log } from "../../telemetry/log.ts";
 
 const PAUSE_MS_MIN = 1_000;
 const PAUSE_MS_MAX = 16_000;
-/** A disk that is full again after this time is reported anew. */
+/** If the disk fills up again after this long, we log it again and reset the backoff. */
 const FORGOTTEN_MS = 600_000;
 const REASON = "the database or disk is full (SQLITE_FULL). This replica is offline until you free up space";
 
 let pause_ms = 0;
 let until = 0;
 
-/** Begins a pause, which is twice as long as the one before. */
+/** Records a disk-full error, and keeps the replica offline for twice as long as last time. */
 export function noteFullDisk(replica: string, now: number): void {
   if (now < until) return;
   const isNew = now - until > FORGOTTEN_MS;
@@ -22,7 +23,7 @@ export function noteFullDisk(replica: string, now: number): void {
   until = now + pause_ms;
 }
 
-/** Why the replica must not be started now. */
+/** Returns an error message while the replica is backing off after a disk-full error. */
 export function fullDiskReason(now: number): string | undefined {
   return now < until ? REASON : undefined;
 }

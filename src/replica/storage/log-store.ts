@@ -1,8 +1,10 @@
 /**
- * The log of one replica in SQLite. Each row holds a batch of entries of one term. A truncation inside a batch rewrites its row.
- * Compaction frees whole rows that a checkpoint covers, and remembers the last entry in them. New batches overwrite free rows:
- * deleting a row costs as much as writing one, so only large ones are deleted. The commit hint is a column of the rows, so that
- * it costs no write of its own.
+ * Stores a replica's Raft log in SQLite. Each row holds a batch of entries from one term, and truncating in
+ * the middle of a batch rewrites its row.
+ *
+ * Compaction frees the rows that a checkpoint fully covers, and remembers their last position. Deleting a row
+ * costs as much as writing one, so only large rows are deleted, and the rest are overwritten by new batches.
+ * The commit index hint is a column in each row, so it needs no separate write.
  */
 
 import { decodeBatch, encodeBatch, entryBytes, type LogEntry } from "../../protocol/codec.ts";
@@ -11,7 +13,7 @@ import type { Command } from "../../state-machine/commands.ts";
 import { firstMatch } from "../../state-machine/state/binary-search.ts";
 import { BATCH_BYTES_MAX, LOG_CACHE_BYTES_MAX } from "../limits.ts";
 
-/** Larger free rows are deleted at once. */
+/** Freed rows that are larger than this are deleted instead of reused. */
 const FREE_ROW_BYTES_MAX = 8 * 1024;
 const FREE_ROWS_MAX = 4_000;
 
@@ -24,7 +26,10 @@ interface Row {
   readonly bytes: number;
 }
 
-/** `total` is the sum of the bytes of all rows that this instance has added, up to and including this one. */
+/**
+ * A row with a running total, which is the size of all rows that this instance has loaded or written, up to
+ * and including this one.
+ */
 interface CountedRow extends Row {
   readonly total: number;
 }
@@ -34,20 +39,21 @@ export class LogStore implements LogReader<Command> {
   /** Where each term begins in the log, oldest first. */
   #terms: { readonly first: LogIndex; readonly term: Term }[] = [];
   #rows: CountedRow[] = [];
-  /** Keys of free rows. */
+  /** The primary keys of the rows that are available for reuse. */
   #free: number[] = [];
   #lastPlace = 0;
-  /** The newest entries, from the first one of the row at `#cachedFrom` on. */
+  /** A cache of the most recent entries, starting at the row `#rows[#cachedFrom]`. */
   #cache: LogEntry[] = [];
   #cachedFrom = 0;
   #cacheBytes = 0;
-  /** The last entry before the log begins. */
+  /** The position of the last compacted entry. */
   #start: LogPosition;
   #commitHint: LogIndex = 0;
 
   /**
-   * @param start the last entry before the oldest row; index and term 0 if the log was never compacted
-   * @param covered entries up to here are in a checkpoint, and read only for other replicas
+   * @param start The position of the last compacted entry, or index and term 0 if there is none.
+   * @param covered The checkpoint's index. Only other replicas need the entries up to it, so they aren't
+   *   cached.
    */
   constructor(sql: SqlStorage, start: LogPosition, covered: LogIndex) {
     this.#sql = sql;
@@ -112,7 +118,8 @@ export class LogStore implements LogReader<Command> {
     for (let at = this.#rowHolding(start); at < this.#rows.length; at++) {
       const row = this.#rows[at];
       if (!row || row.first >= end) break;
-      // The average size in the row is good enough for a limit on memory: to measure an entry would encode it again.
+      // The row's average entry size is accurate enough for a memory limit, and avoids encoding each entry
+      // again.
       const share = Math.ceil(row.bytes / (row.last - row.first + 1));
       for (const entry of this.#entriesOf(at, row)) {
         if (entry.index < start) continue;
@@ -124,21 +131,24 @@ export class LogStore implements LogReader<Command> {
     return entries;
   }
 
-  /** Size of the rows with entries after `after`, up to and including `through`. */
+  /** Returns the total size of the rows that contain the entries in `(after, through]`. */
   bytesBetween(after: LogIndex, through: LogIndex): number {
     const first = this.#rows[this.#rowHolding(after + 1)];
     const last = this.#rows[this.#rowHolding(through)] ?? this.#rows.at(-1);
     return first && last && through > after ? last.total - first.total + first.bytes : 0;
   }
 
-  /** The last entry before the newest rows that have at most so many bytes together. */
+  /** Returns the index to compact through in order to keep at most `bytes` of the log. */
   indexBefore(bytes: number): LogIndex {
     const total = this.#rows.at(-1)?.total ?? 0;
     const kept = this.#rows[this.#firstRow((row) => total - row.total + row.bytes <= bytes)];
     return kept === undefined ? this.lastIndex : kept.first - 1;
   }
 
-  /** Whether writing these is one statement: nothing is replaced, and they make one row. */
+  /**
+   * Whether these entries can be written with a single SQL statement, because they fit in one row and
+   * overwrite nothing.
+   */
   extendedBy(entries: readonly LogEntry[]): boolean {
     const [first] = entries;
     if (first === undefined || first.index <= this.lastIndex) return false;
@@ -147,20 +157,22 @@ export class LogStore implements LogReader<Command> {
     return bytes <= BATCH_BYTES_MAX && entries.every(({ term }) => term === first.term);
   }
 
-  /** Replaces everything from the first entry's index on. Returns the rows written. */
+  /**
+   * Appends entries, first truncating the log at the first one's index. Returns the number of rows written.
+   */
   write(entries: readonly LogEntry[]): number {
     const first = entries[0];
     return first === undefined ? 0 : this.#truncate(first.index) + this.#append(entries);
   }
 
-  /** Number of rows whose entries all are at or before `index`. */
+  /** Counts the rows that contain only entries up to `index`. */
   rowsThrough(index: LogIndex): number {
     return this.#rowHolding(index + 1);
   }
 
   /**
-   * Frees the oldest rows whose entries all are at or before `through`; undefined if there is none. The caller stores `start`, the
-   * last entry before the log begins, in the same transaction.
+   * Frees up to `rowsMax` rows that contain only entries up to `through`. Returns undefined if there are
+   * none. The caller must persist the returned `start` in the same transaction.
    */
   compact(
     through: LogIndex,
@@ -186,12 +198,12 @@ export class LogStore implements LogReader<Command> {
     return { start, rowsWritten };
   }
 
-  /** The last entry of the row with this entry; `index` itself if the log does not have it. */
+  /** Returns the last index in the row that contains `index`, or `index` itself if it isn't in the log. */
   endOfRow(index: LogIndex): LogIndex {
     return index < this.firstIndex ? index : (this.#rows[this.#rowHolding(index)]?.last ?? index);
   }
 
-  /** Deletes the free rows that still have entries up to `through`. Returns their number. */
+  /** Deletes the freed rows that still contain entries up to `through`. Returns how many were deleted. */
   deleteFree(through: LogIndex): number {
     const [from, index] = ["FROM log WHERE first <= ?", Math.min(through, this.#start.index)];
     const rows = this.#sql.exec<{ place: number }>(`SELECT place ${from}`, index);
@@ -201,7 +213,10 @@ export class LogStore implements LogReader<Command> {
     return this.#sql.exec(`DELETE ${from}`, index).rowsWritten;
   }
 
-  /** Returns the rows deleted. */
+  /**
+   * Marks rows for reuse, or deletes them if they are large or there are already enough. Returns how many
+   * were deleted.
+   */
   #freeRows(rows: readonly Row[]): number {
     let deleted = 0;
     for (const { place, bytes } of rows) {
@@ -246,7 +261,7 @@ export class LogStore implements LogReader<Command> {
     this.#uncacheWhile(() => this.#cacheBytes > LOG_CACHE_BYTES_MAX / 2);
   }
 
-  /** Removes rows from memory, from the oldest on. The newest row always stays. */
+  /** Evicts rows from the cache, oldest first. The newest row is always kept. */
   #uncacheWhile(droppable: (row: Row) => boolean): void {
     const from = this.#cachedFrom;
     for (;;) {

@@ -1,29 +1,36 @@
 /**
- * Bodies of records that are larger than a row may be. They are stored in parts in a table of their own, and the record's row
- * has an empty body. All bounds on the size of a record are far below that of a row, so this is a safety net for a missing
- * bound: a write that fails for its size would fail on every replica and at every start.
+ * Stores records that are too large for one row. The body is split across rows of a separate table, and the
+ * record's own row has an empty body.
+ *
+ * All record size limits are far below the row limit, so this is only a safety net in case we have missed
+ * one. Without it, an oversized write would fail on every replica, and again after every restart.
  */
 
 import { utf8Length } from "../../proofs/utf8.ts";
 import { ROW_BYTES_MAX } from "../limits.ts";
 import type { CreateTable } from "./create-table.ts";
 
-/** A UTF-16 unit takes at most 3 bytes. */
+/** The maximum length of a part. Each UTF-16 code unit takes at most 3 bytes in UTF-8. */
 const PART_CHARACTERS = Math.floor(ROW_BYTES_MAX / 3);
-/** The body in the row of a record whose body is stored in parts. No JSON text is empty. */
+/**
+ * The placeholder body for a record that is stored in parts. It is unambiguous, because JSON is never empty.
+ */
 export const LONG = "";
 
 export interface SplitBody {
   /** The text that is stored in the record's own row. */
   readonly text: string;
-  /** Rows written here. */
+  /** The number of rows written or deleted in the table of parts. */
   readonly rows: number;
 }
 
 export class LongBodies {
   readonly #sql: SqlStorage;
   readonly #name: string;
-  /** Records with parts here. Usually there are none, and a write needs no query. */
+  /**
+   * The records that are stored in parts. There are usually none, and tracking them saves a query on every
+   * write.
+   */
   readonly #owners = new Set<string>();
 
   constructor(sql: SqlStorage, create: CreateTable, name: string) {
@@ -51,7 +58,11 @@ export class LongBodies {
     return { text: LONG, rows: deleted + parts };
   }
 
-  /** @param text the body in the row of the record */
+  /**
+   * Returns a record's full body, reassembling it if necessary.
+   *
+   * @param text The body stored in the record's own row.
+   */
   join(owner: string, text: string): string {
     if (text !== LONG) return text;
     const query = `SELECT body FROM ${this.#name} WHERE owner = ? ORDER BY part`;
@@ -60,13 +71,13 @@ export class LongBodies {
     return parts.map(({ body }) => body).join("");
   }
 
-  /** Returns the number of rows written. */
+  /** Deletes a record's parts, if any. Returns the number of rows written. */
   delete(owner: string): number {
     if (!this.#owners.delete(owner)) return 0;
     return this.#sql.exec(`DELETE FROM ${this.#name} WHERE owner = ?`, owner).rowsWritten;
   }
 
-  /** Deletes the bodies of these owners. Returns the number of rows written. */
+  /** Deletes the parts of all matching records. Returns the number of rows written. */
   deleteWhere(isMeant: (owner: string) => boolean): number {
     let rows = 0;
     for (const owner of [...this.#owners]) if (isMeant(owner)) rows += this.delete(owner);
@@ -78,7 +89,10 @@ function fitsRow(body: string): boolean {
   return body.length <= PART_CHARACTERS || utf8Length(body) <= ROW_BYTES_MAX;
 }
 
-/** Parts that fit into a row. None ends between the two units of a surrogate pair, because SQLite cannot store one of them alone. */
+/**
+ * Splits text into parts that each fit in a row. It never splits a surrogate pair, because SQLite can't store
+ * a lone surrogate.
+ */
 export function* partsOf(text: string): Iterable<string> {
   for (let at = 0, end = 0; at < text.length; at = end) {
     end = at + PART_CHARACTERS;

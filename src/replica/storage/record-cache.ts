@@ -1,11 +1,14 @@
 /**
- * The live records: open tasks, workers, outcomes of the last minute's commands, counters. They are in memory, and on disk in
- * segments (record-pages.ts), as in a log-structured store. A checkpoint writes the changed records to new segments. If several
- * segments hold a record, the newest copy counts. When less than half of the segments' content is current, a checkpoint copies
- * the current records of the oldest segment to a new one and deletes it.
+ * Holds the "live" records: unfinished tasks, workers, counters, and the outcomes of the last minute's
+ * commands.
  *
- * After a checkpoint, memory holds only an index entry for each waiting task, because a backlog is long and the errors of failed
- * attempts are large. For outcomes it holds only where they are.
+ * They are kept in memory, and persisted in segments (see record-pages.ts) like a log-structured store. Each
+ * checkpoint writes the changed records to new segments, and the newest copy of a record wins. Once more than
+ * half of the stored data is outdated, a checkpoint also copies the oldest segment's current records forward
+ * and deletes it.
+ *
+ * After a checkpoint, we keep only an index entry in memory for each waiting task, because backlogs can be
+ * long and the errors from failed attempts can be large. For command outcomes, we keep only their location.
  */
 import type { OpenTask, RecordTypes, Table, TaskIndexEntry } from "../../state-machine/record-store.ts";
 import type { TaskRecord } from "../../state-machine/records.ts";
@@ -24,10 +27,10 @@ import {
 import type { TableSet } from "./table-set.ts";
 
 interface CachedRecord {
-  /** Undefined if it is read from its segment when it is needed. */
+  /** The parsed record, or undefined if it is read from its segment on demand. */
   record: unknown;
   indexEntry: TaskIndexEntry | undefined;
-  /** Where its newest copy is; segment 0 if it was never written. */
+  /** The segment that contains the newest copy, or 0 if the record hasn't been written yet. */
   segment: number;
   at: number;
   characters: number;
@@ -35,21 +38,21 @@ interface CachedRecord {
 
 type Segment = Omit<WrittenSegment, "body">;
 
-/** The disk may have this many outdated copies, in addition to as many as there are live records. */
+/** Compaction starts once outdated copies outnumber live records by this many. */
 const OUTDATED_MAX = 2_000;
-/** This limits outdated copies in characters, because some records are large and change often. */
+/** The same threshold in characters, because some records are large and change often. */
 const OUTDATED_CHARACTERS_MAX = 4 * 1024 * 1024;
-/** A few segments stay in memory, because tasks are read more or less in the order in which they came. */
+/** The number of segments to cache. A few are enough, because tasks are read roughly in submission order. */
 const BODIES_MAX = 4;
-/** Records of old segments that one checkpoint handles. */
+/** Roughly how many records one checkpoint scans when compacting old segments. */
 const CLEANED_MAX = 2_000;
 
 /**
- * Memory for an index entry and what is derived from it, or for a record without its text. Measured: 127,000 waiting tasks in
- * three replicas fill a heap of 128 MB.
+ * The memory overhead of one record, excluding its text, or of one index entry and its derived data. It is
+ * based on a measurement in which three replicas with 127,000 waiting tasks filled a 128 MB heap.
  */
 const ENTRY_BYTES = 270;
-/** A parsed record takes about twice its text. */
+/** A parsed record uses about two bytes of memory per character of JSON. */
 export const BYTES_PER_CHARACTER = 2;
 
 const DELETED: Content = { text: "" };
@@ -59,20 +62,25 @@ export class RecordCache {
   readonly #tables = new Map<Table, Map<string, CachedRecord>>();
   /** The segments, oldest first. */
   readonly #segments: Segment[] = [];
-  /** Deleted records that segments still hold. */
+  /** The records deleted since the last checkpoint that still have a copy in a segment. */
   readonly #deleted = new Map<Table, Set<string>>();
   /** Segments that may hold outdated copies of tasks, with their inputs. */
   readonly #unpurged = new Set<number>();
   #count = 0;
   #entries = 0;
-  /** Length of the texts in all segments, and of the newest copies among them. */
+  /**
+   * The total length of all record copies in the segments. `#liveCharacters` counts only the current ones.
+   */
   #characters = 0;
   #liveCharacters = 0;
-  /** Length of the texts of records that are in memory. */
+  /** The total JSON length of the records that are parsed and held in memory. */
   #parsedCharacters = 0;
   #next = 1;
   readonly #bodies = new Map<number, string>();
-  /** The first task of a queue is usually read several times in a row. */
+  /**
+   * The last record read from a segment. The task at the head of a queue is usually read several times in a
+   * row.
+   */
   #lastRead: { readonly held: CachedRecord; readonly segment: number; readonly record: unknown } | undefined;
 
   constructor(tableSet: TableSet) {
@@ -85,7 +93,7 @@ export class RecordCache {
     }
   }
 
-  /** An estimate of the memory used, without changes since the last checkpoint. */
+  /** The estimated memory usage, excluding changes since the last checkpoint. */
   get bytes(): number {
     return this.#count * ENTRY_BYTES + this.#parsedCharacters * BYTES_PER_CHARACTER;
   }
@@ -149,7 +157,10 @@ export class RecordCache {
       yield indexEntry ?? (record as TaskRecord);
   }
 
-  /** Writes the changed records that are live, and which ones were deleted. Returns the rows written. */
+  /**
+   * Writes the changed live records, plus tombstones for the deleted ones. Returns the number of rows
+   * written.
+   */
   write(changed: Iterable<{ readonly table: Table; readonly key: string }>): number {
     const segments = new SegmentWriter(this.#next);
     for (const { table, key } of changed) {
@@ -158,7 +169,7 @@ export class RecordCache {
       this.#add(segments, table, key, held, contentOf(table, key, this.#read(held)));
     }
     for (const [table, keys] of this.#deleted) {
-      // A record may have been created again since.
+      // Skip records that were recreated after their deletion.
       for (const key of keys) if (!this.#tables.get(table)?.has(key)) segments.add(table, key, DELETED);
     }
     this.#deleted.clear();
@@ -174,12 +185,16 @@ export class RecordCache {
     return [...this.#unpurged];
   }
 
-  /** Overwrites the copies of tasks in a segment that a checkpoint has replaced or deleted. Returns the rows written. */
+  /**
+   * Blanks out a segment's copies of tasks that a checkpoint has since replaced or deleted. Returns the
+   * number of rows written.
+   */
   purge(number: number): number {
     if (!this.#unpurged.delete(number)) return 0;
     const body = this.#tableSet.liveBody(number);
     const purged = withoutTasks(number, body, (task_id) => {
-      // The task has ended since the last checkpoint: a restart would need this copy.
+      // If the task finished after the last checkpoint, a restart would still need this copy to replay the
+      // log.
       const needed = this.#deleted.get("tasks")?.has(task_id) === true;
       if (needed) this.#unpurged.add(number);
       return !needed && this.#tables.get("tasks")?.get(task_id)?.segment !== number;

@@ -1,14 +1,16 @@
 /**
- * Where each kind of record is stored. A new kind is one line here, beside its type in `RecordTypes`: its table is created when
- * older state is opened, and snapshots include it, so no version has to rise. Older code refuses a kind that it does not know.
+ * Defines where each kind of record is stored. To add a kind, add a line here and its type to `RecordTypes`.
+ * No version bump is needed, because its table is created automatically and included in snapshots, and older
+ * releases reject kinds that they don't know.
  */
 
 import { Unreadable } from "../../protocol/versions.ts";
 import type { Table } from "../../state-machine/record-store.ts";
 
 /**
- * `pages`: records that are few or short-lived. They are kept in memory and share rows (record-pages.ts). Every other kind has a
- * table in the order of its keys, which are a `number` or any `text`, or in the order of the `time` in its keys (row-keys.ts).
+ * How a record kind is stored. `pages` is for records that are few or short-lived, which are kept in memory
+ * and packed into shared rows (see record-pages.ts). Every other kind has its own table, ordered by a
+ * `number` key, a `text` key, or the `time` embedded in the key (see row-keys.ts).
  */
 type Layout = "pages" | "number" | "text" | "time";
 
@@ -40,7 +42,7 @@ export const RECORD_KINDS = {
   meta: "pages",
 } as const satisfies Readonly<Record<Table, Layout>>;
 
-/** A kind whose records have a table of their own. */
+/** A record kind that has its own table. */
 export type StoredTable = {
   [Name in Table]: (typeof RECORD_KINDS)[Name] extends "pages" ? never : Name;
 }[Table];
@@ -53,12 +55,12 @@ export function isStored(kind: string): kind is StoredTable {
   return isKnown(kind) && RECORD_KINDS[kind] !== "pages";
 }
 
-/** In the order in which they are sent to another replica. */
+/** Returns the kinds that have their own table, in the order in which snapshots send them. */
 export function storedTables(): readonly StoredTable[] {
   return Object.keys(RECORD_KINDS).filter(isStored).sort();
 }
 
-/** Records that only newer code knows. To go on without them would lose them. */
+/** Thrown for a record kind from a newer release. Ignoring such records would lose data. */
 export class UnknownKind extends Unreadable {
   constructor(kind: string) {
     super(
@@ -68,7 +70,7 @@ export class UnknownKind extends Unreadable {
   }
 }
 
-/** @throws {UnknownKind} */
+/** Throws {@link UnknownKind} if this release doesn't support the record kind. */
 export function checkKind(kind: string): void {
   if (!isKnown(kind)) throw new UnknownKind(kind);
 }

@@ -1,7 +1,7 @@
 /**
- * Segments: rows that hold many records each, because the platform charges for each row written. The first line of a segment
- * lists its records, with an index entry for each waiting task. The JSON texts of the records follow, so that a start does not
- * have to parse all of them.
+ * The format of segments, which pack many records into one row because Cloudflare bills per row written. A
+ * segment's first line lists its records, and includes an index entry for each waiting task. Each record's
+ * JSON follows separately, so that we don't have to parse them all at startup.
  */
 
 import { checkVersion, PLAIN_PAGES, pagesFor, Unreadable } from "../../protocol/versions.ts";
@@ -15,20 +15,23 @@ import { unknownRules } from "../../state-machine/state/meta.ts";
 import { isWaiting } from "../../state-machine/task-status.ts";
 import { checkKind } from "./record-kinds.ts";
 
-/** Segments are short, because reading one waiting task reads a whole segment. A single record may be longer. */
+/**
+ * The target size of a segment, which a single large record may exceed. It is small because reading one
+ * waiting task loads its entire segment.
+ */
 const SEGMENT_CHARACTERS = 128 * 1024;
 
 /** A record as it is stored in a segment. */
 export interface Content {
-  /** Empty for a deleted record. */
+  /** The record's JSON, or an empty string for a tombstone. */
   readonly text: string;
-  /** The rules that a reader of its segment must know; absent: any. */
+  /** The minimum state machine version needed to read this record, if any. */
   readonly rules?: number;
-  /** Only a waiting task has an index entry here. */
+  /** The task's index entry, if the record is a waiting task. */
   readonly indexEntry?: TaskIndexEntry;
 }
 
-/** Where the text of a record is, counted from the end of the segment's first line. */
+/** The location of a record's JSON. The offset is relative to the end of the segment's first line. */
 export interface TextPosition {
   readonly segment: number;
   readonly at: number;
@@ -39,11 +42,11 @@ export interface SegmentEntry extends TextPosition {
   readonly table: Table;
   readonly key: string;
   readonly indexEntry?: TaskIndexEntry;
-  /** Undefined if it was deleted, or is parsed only when it is needed. */
+  /** The parsed record, or undefined if it was deleted or is parsed lazily. */
   readonly record: unknown;
 }
 
-/** {@link TaskIndexEntry} without its id; null for what the task does not have. */
+/** The stored form of a {@link TaskIndexEntry}, without the task ID. Missing values are null. */
 type StoredIndexEntry = readonly [
   sequence: number,
   circuit: string,
@@ -55,13 +58,13 @@ type StoredIndexEntry = readonly [
   not_before: number | null,
   deadline: number | null,
   tags: readonly string[] | null,
-  /** The workers that have had a lease of the task. */
+  /** The workers that have previously leased the task. */
   workers: readonly string[] | null,
   owner?: string | null,
-  /** `needs` and `takes_turns` exist since version 4 of the pages. */
+  /** `needs` and `takes_turns` were added in page format 4. */
   needs?: string,
   takes_turns?: boolean,
-  /** `avoiding` exists since version 5. */
+  /** `avoiding` was added in page format 5. */
   avoiding?: Avoiding,
 ];
 type Listed = readonly [table: Table, key: string, length: number, indexEntry?: StoredIndexEntry];
@@ -72,7 +75,7 @@ const SHARED_MAX = 500;
 const ATTEMPTS = new Map<string, TaskIndexEntry["attempts"][number]>();
 const KEYS = new Map<string, string>();
 
-/** A whole backlog can fail on the same workers, so equal values are kept once. */
+/** Interns a value. This saves memory when an entire backlog has failed on the same few workers. */
 function shared<Value>(known: Map<string, Value>, key: string, value: Value): Value {
   if (known.size >= SHARED_MAX && !known.has(key)) known.clear();
   if (!known.has(key)) known.set(key, value);
@@ -129,7 +132,10 @@ function indexEntryFrom(task_id: string, stored: StoredIndexEntry): TaskIndexEnt
 
 type WaitingTask = TaskRecord & Pick<TaskIndexEntry, "status">;
 
-/** An index entry is not enough for a task with a lease. */
+/**
+ * Whether a record is a waiting task, which can be represented in memory by just an index entry. Leased tasks
+ * need their full record.
+ */
 function isWaitingTask(table: Table, record: unknown): record is WaitingTask {
   return table === "tasks" && record !== undefined && isWaiting((record as TaskRecord).status);
 }
@@ -153,7 +159,10 @@ function listOf(number: number, line: string): readonly Listed[] {
   return segment.entries;
 }
 
-/** @throws {Unreadable} for a segment whose version, kinds of records or rules this code does not know */
+/**
+ * Throws {@link Unreadable} if a segment uses a format, record kind or state machine version that this
+ * release doesn't support.
+ */
 export function checkSegment(number: number, body: string): void {
   let at = 0;
   for (const [table, , characters] of listOf(number, body.slice(0, body.indexOf("\n")))) {
@@ -163,7 +172,10 @@ export function checkSegment(number: number, body: string): void {
   }
 }
 
-/** The outcomes of the last minute's commands are many, and rarely needed. */
+/**
+ * Whether a table's records are parsed lazily. This applies to recent command outcomes, which are numerous
+ * and rarely read.
+ */
 export function isReadWhenAsked(table: Table): boolean {
   return table === "commands";
 }
@@ -186,7 +198,10 @@ export function textIn(body: string, { at, characters }: Pick<TextPosition, "at"
   return body.slice(start, start + characters);
 }
 
-/** The segment with blanks for the texts of these tasks. All positions stay, and a blank is valid JSON. */
+/**
+ * Returns the segment with its outdated tasks blanked out. Each is replaced with valid JSON of the same
+ * length, so that all offsets stay the same.
+ */
 export function withoutTasks(number: number, body: string, isOutdated: (task_id: string) => boolean): string {
   let at = body.indexOf("\n") + 1;
   const line = body.slice(0, at);
@@ -205,7 +220,7 @@ export function keysOf(number: number, body: string): readonly (readonly [table:
 export interface WrittenSegment {
   readonly number: number;
   readonly entries: number;
-  /** Length of the records' texts. */
+  /** The total length of the records' JSON. */
   readonly characters: number;
   readonly body: string;
 }

@@ -1,7 +1,7 @@
 /**
- * The records of the state machine at one replica. Open tasks and other live records are in memory, all others are read from
- * their table when they are needed. Records that have changed since the last checkpoint are in memory in any case: until the
- * next checkpoint only the log makes them durable.
+ * Stores the state machine's records on one replica. Unfinished tasks and other live records are kept in
+ * memory, and the rest are read from their tables on demand. Any record that has changed since the last
+ * checkpoint is also held in memory, and relies on the log for durability until the next one.
  */
 
 import { checkVersion } from "../../protocol/versions.ts";
@@ -25,7 +25,10 @@ import { isStored, type StoredTable } from "./record-kinds.ts";
 import { isTaskAfter, rowKey } from "./row-keys.ts";
 import { TableSet } from "./table-set.ts";
 
-/** Open tasks are in memory, ended ones have rows. For other records their kind decides. */
+/**
+ * Whether a record is stored in its own table row. This depends on its kind, except that tasks get a row only
+ * once they have finished.
+ */
 function hasRow(table: Table, record: unknown): table is StoredTable {
   return isStored(table) && (table !== "tasks" || hasEnded((record as TaskRecord).status));
 }
@@ -33,22 +36,27 @@ function hasRow(table: Table, record: unknown): table is StoredTable {
 /** Called before a checkpoint writes the row of a record, or deletes it. */
 export type Storing = (table: StoredTable, key: string, body: string | null) => void;
 
-/** Reading fewer records one by one is faster. */
+/** The minimum number of keys worth prefetching. For fewer, individual reads are faster. */
 const PREFETCH_MIN = 3;
-/** A search reads so many tasks with one query: few at first, because a short page needs no more. */
+/** How many tasks a search reads per query. It starts small, in case the caller only needs a few. */
 const SEARCHED_AT_ONCE = { first: 8, max: 128 } as const;
-/** Larger records are read one by one, so that a query takes at most 2 MB. */
+/** A search reads records above this size individually, which limits each batch to 2 MB. */
 const SEARCHED_BYTES_MAX = 16_384;
 
 export class RecordStore implements Records {
   readonly tableSet: TableSet;
   readonly #live: RecordCache;
   readonly #arrivals: ArrivalIndex;
-  /** Records without a place in memory that have changed since the last checkpoint; null: deleted. */
+  /** The changes to table rows that are waiting for the next checkpoint. Null marks a deletion. */
   readonly #unwritten = new Map<StoredTable, Map<string, unknown>>();
-  /** The highest row key of the tasks in the table. Ids are in order of time, so a new task needs no query. */
+  /**
+   * The highest row key in the tasks table. Task IDs are time-ordered, so we can tell without a query that a
+   * new one isn't stored.
+   */
   #lastTask: string;
-  /** Bodies that {@link prefetch} has read; undefined: not in the table. */
+  /**
+   * The bodies that {@link prefetch} has read. An undefined value means that the record isn't in the table.
+   */
   readonly #prefetched = new Map<Table, Map<string, string | undefined>>();
 
   constructor(sql: SqlStorage, generation: number) {
@@ -62,7 +70,7 @@ export class RecordStore implements Records {
     return this.#live;
   }
 
-  /** An estimate: records and index entries as of the last checkpoint. */
+  /** The estimated memory used by records and index entries, as of the last checkpoint. */
   get memoryBytes(): number {
     return this.#live.bytes;
   }
@@ -88,7 +96,10 @@ export class RecordStore implements Records {
     return isTaskAfter(task_id, this.#lastTask);
   }
 
-  /** Null for a deleted record; undefined if the table has to be read. */
+  /**
+   * Looks up a record in memory. Returns null if it has been deleted, and undefined if the caller must check
+   * its table.
+   */
   #inMemory<T extends Table>(table: T, key: string): RecordTypes[T] | null | undefined {
     const live = this.#live.get(table, key);
     if (live !== undefined || !isStored(table)) return live;
@@ -195,9 +206,10 @@ export class RecordStore implements Records {
   }
 
   /**
-   * Writes the records that have changed since the last call, inside a transaction of the caller. Returns the rows written.
+   * Writes the records that have changed since the last call, and returns the number of rows written. Must be
+   * called inside a transaction.
    *
-   * @param changed must list every such record
+   * @param changed The keys of all changed records.
    */
   write(changed: readonly RecordKey[], storing: Storing = () => {}): number {
     let rows = this.#live.write(changed);

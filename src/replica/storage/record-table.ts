@@ -1,4 +1,7 @@
-/** The table of one kind of record. Records are found by their keys and read in the order of their row keys (row-keys.ts). */
+/**
+ * The SQLite table for one kind of record. It supports lookups by key, and scans in row key order (see
+ * row-keys.ts).
+ */
 import { readChunk } from "./chunks.ts";
 import type { CreateTable } from "./create-table.ts";
 import { LONG, type LongBodies } from "./long-bodies.ts";
@@ -10,24 +13,29 @@ export interface StoredRecord extends Record<string, string> {
   readonly body: string;
 }
 
-/** Row keys after `after`, up to and including `through`; without both, all. */
+/** The row keys in `(after, through]`. An omitted bound leaves that end of the range open. */
 export interface RowKeyRange {
   readonly after?: string | undefined;
   readonly through?: string | undefined;
 }
 
-/** The platform binds at most a hundred values in one statement. */
+/**
+ * The number of records per INSERT. Each needs three parameters, and the platform allows 100 per statement.
+ */
 const RECORDS_AT_ONCE = 33;
 /**
- * The key of a row that several records share. Its body lists their keys. Their bodies are in a table of their own, so that no
- * row grows with their number.
+ * The `key` that marks a row key collision. Such a row's body lists the keys of the colliding records. Their
+ * bodies are stored in a separate table, so that the row stays small.
  */
 const SHARED = "";
-/** The key column is null where the row key is the key of the record. */
+/** Selects a record's key. The `key` column is null if it would be the same as the row key. */
 const KEY = "coalesce(key, CAST(place AS TEXT)) AS key";
 const COLUMNS = `${KEY}, body`;
 
-/** Creates the table for the bodies of records that share rows, of several {@link RecordTable}. */
+/**
+ * Creates the table that holds the bodies of records with colliding row keys. It is shared by all {@link
+ * RecordTable}s in a set.
+ */
 export function createSharing(create: CreateTable, name: string): void {
   create(name, "(place TEXT PRIMARY KEY, body TEXT NOT NULL) WITHOUT ROWID");
 }
@@ -43,7 +51,7 @@ export class RecordTable {
   readonly #insertNew: string;
   readonly #replaceChanged: string;
 
-  /** @param sharing name of the table that {@link createSharing} creates */
+  /** @param sharing The name of the table created by {@link createSharing}. */
   constructor(
     sql: SqlStorage,
     create: CreateTable,
@@ -57,7 +65,7 @@ export class RecordTable {
     this.#table = table;
     this.#name = name;
     this.#sharing = sharing;
-    // A row of another key stays as it is, and is not counted as written.
+    // If the row belongs to a different key, this writes nothing, which is how we detect a collision.
     const insert = (rows: string, replaced = "key IS excluded.key") =>
       `INSERT INTO ${name} (place, key, body) VALUES ${rows} ON CONFLICT (place) DO UPDATE SET body = excluded.body WHERE ${replaced}`;
     const many = Array(RECORDS_AT_ONCE).fill("(?, ?, ?)").join(", ");
@@ -79,12 +87,17 @@ export class RecordTable {
     return record && this.#long.join(this.#ownerOf(key), record.body);
   }
 
-  /** Those of these records that exist, and perhaps others that share their rows. */
+  /**
+   * Reads the records with these keys. The result may also include records whose row keys collide with them.
+   */
   recordsOf(keys: readonly string[]): readonly StoredRecord[] {
     return this.#whole(this.#recordsIn(this.#rowsOf(keys, COLUMNS)));
   }
 
-  /** Reads the bodies of these records in bounded memory: null stands for one of more than `bytesMax`, which {@link record} reads. */
+  /**
+   * Reads several bodies using bounded memory. Any body larger than `bytesMax` is returned as null, and can
+   * be read with {@link record}.
+   */
   shortBodies(keys: readonly string[], bytesMax: number): ReadonlyMap<string, string | null> {
     if (keys.length === 0) return new Map();
     const body = `CASE WHEN key = '${SHARED}' OR octet_length(body) <= ${bytesMax} THEN body ELSE '${LONG}' END`;
@@ -99,7 +112,10 @@ export class RecordTable {
     return this.#sql.exec<StoredRecord>(query, list).toArray();
   }
 
-  /** The first records in the order of their row keys: as many as fit, but at least one if there is any. */
+  /**
+   * Reads records from the start of a range, up to `charactersMax`. Returns at least one unless the range is
+   * empty.
+   */
   first(range: RowKeyRange, charactersMax: number): readonly StoredRecord[] {
     const { where, bindings } = conditions(range);
     const from = `FROM ${this.#name} WHERE ${where} ORDER BY place`;
@@ -108,7 +124,7 @@ export class RecordTable {
     );
   }
 
-  /** Works only for a table whose row keys are texts. */
+  /** Lists up to `limit` keys after `after`. Works only for tables with text row keys. */
   keysAfter(after: string, limit: number): readonly string[] {
     const query = `SELECT place FROM ${this.#name} WHERE place > ? ORDER BY place LIMIT ?`;
     return Array.from(this.#sql.exec<{ place: string }>(query, after, limit), ({ place }) => place);
@@ -120,7 +136,7 @@ export class RecordTable {
     return this.#sql.exec<{ place: string | null }>(query).toArray()[0]?.place ?? "";
   }
 
-  /** Returns the number of rows written. */
+  /** Inserts or replaces a record. Returns the number of rows written. */
   put(key: string, body: string): number {
     const { text, rows } = this.#long.split(this.#ownerOf(key), body);
     return rows + this.#put(key, text);
@@ -132,7 +148,7 @@ export class RecordTable {
     return rowsWritten > 0 ? rowsWritten : this.#putBeside(place, { key, body: text });
   }
 
-  /** Returns the number of rows written. */
+  /** Inserts or replaces records in batches. Returns the number of rows written. */
   putAll(records: readonly (readonly [key: string, body: string])[]): number {
     let rows = 0;
     const whole = records.length - (records.length % RECORDS_AT_ONCE);
@@ -150,7 +166,7 @@ export class RecordTable {
       }
       const { rowsWritten } = this.#sql.exec(this.#insertMany, ...values);
       rows += rowsWritten;
-      // Fewer rows were written than records, so some of the records share rows.
+      // Some records weren't written because their row keys collide, so retry the batch one record at a time.
       if (rowsWritten < together.length) for (const [key, text] of texts) rows += this.#put(key, text);
     }
     for (const [key, body] of records.slice(whole)) rows += this.put(key, body);
@@ -158,9 +174,11 @@ export class RecordTable {
   }
 
   /**
-   * Inserts rows with text keys. These lie anywhere in the table, so each row changes another page. SQLite saves these pages
-   * first if it may have to undo half a statement. It never has to with `OR IGNORE`, which takes a third less time, and most
-   * rows are new. Returns the rows written.
+   * Inserts or replaces a batch of rows with text keys. Returns the number of rows written.
+   *
+   * These keys are scattered, so each row touches a different page, and SQLite journals every page if it
+   * might have to roll back part of a statement. `OR IGNORE` avoids that and takes a third less time. Most
+   * rows are new, so we try it first.
    */
   #putAnywhere(values: readonly (string | null)[], count: number): number {
     const { rowsWritten } = this.#sql.exec(this.#insertNew, ...values);
@@ -168,7 +186,7 @@ export class RecordTable {
     return rowsWritten + this.#sql.exec(this.#replaceChanged, ...values).rowsWritten;
   }
 
-  /** Returns the number of rows written. */
+  /** Deletes a record. Returns the number of rows written. */
   delete(key: string): number {
     const long = this.#long.delete(this.#ownerOf(key));
     const place = rowKey(this.#table, key);
@@ -182,7 +200,7 @@ export class RecordTable {
     return rowsWritten + this.#sql.exec(query, this.#ownerOf(key)).rowsWritten + this.#list(place, others);
   }
 
-  /** Returns the number of rows written. */
+  /** Deletes all records in a range. Returns the number of rows written. */
   clear(range: RowKeyRange): number {
     const { where, bindings } = conditions(range);
     let rows = this.#long.deleteWhere((owner) => this.#isOwnerIn(range, owner));
@@ -221,7 +239,7 @@ export class RecordTable {
     });
   }
 
-  /** Stores a record whose row key other records have too. */
+  /** Stores a record whose row key collides with another record's. */
   #putBeside(place: string, record: StoredRecord): number {
     const row = this.#row(place);
     if (row === undefined) throw new Error(`nothing is at ${place} of ${this.#name}`);
@@ -237,14 +255,14 @@ export class RecordTable {
     return this.#sql.exec(query, this.#ownerOf(key), body).rowsWritten;
   }
 
-  /** Stores which records share the row. */
+  /** Updates the list of colliding keys in a shared row, or deletes the row if the list is empty. */
   #list(place: string, keys: readonly string[]): number {
     if (keys.length === 0) return this.#deleteRow(place, SHARED);
     const query = `UPDATE ${this.#name} SET key = ?, body = ? WHERE place = ?`;
     return this.#sql.exec(query, SHARED, JSON.stringify(keys), place).rowsWritten;
   }
 
-  /** The name of a record in tables that hold bodies of several kinds. */
+  /** Prefixes a key with its record kind, for the auxiliary tables that all kinds share. */
   #ownerOf(key: string): string {
     return `${this.#table}\n${key}`;
   }

@@ -1,17 +1,21 @@
 /**
- * The primary key of a record's row, which is not always the key of the record. SQLite finds an integer without reading rows,
- * but finds a text only by reading the rows that it is compared with, however large they are. An index over the keys would
- * cost a second row for each record. So tables of large records have integer keys: for tasks, the time in their ids, which
- * lets the table grow at its end, and a hash. The few ids with equal row keys share a row.
+ * Maps record keys to SQLite primary keys ("row keys").
+ *
+ * SQLite can look up an integer key without reading other rows, but to compare text keys, it reads each row
+ * in full, however large. A separate index would cost an extra row write per record. Tables with large
+ * records therefore use integer keys. For tasks, the row key combines the ID's timestamp, so that new rows
+ * are appended at the end, with a hash of the ID. The rare IDs that collide share a row.
  */
 import { RECORD_KINDS, type StoredTable } from "./record-kinds.ts";
 
-/** Whether the row keys of a table are texts. Otherwise they are integers below 2^63, in decimal digits. */
+/**
+ * Whether a table has text row keys. Otherwise, they are integers below 2^63, represented as decimal strings.
+ */
 export function hasTextRowKeys(table: StoredTable): boolean {
   return RECORD_KINDS[table] === "text";
 }
 
-/** Whether different records may have equal row keys. */
+/** Whether row keys can collide in this table. */
 export function mayShareRowKeys(table: StoredTable): boolean {
   return RECORD_KINDS[table] === "time";
 }
@@ -28,7 +32,10 @@ function timeRowKey(id: string): string {
   return String((BigInt.asUintN(MS_BITS, BigInt(msOf(id))) << BigInt(HASH_BITS)) | BigInt(hashOf(id)));
 }
 
-/** Returns the milliseconds in a UUID of version 7. For other versions, which an import may bring, any number will do. */
+/**
+ * Extracts the millisecond timestamp from a UUIDv7. Imported tasks may have other kinds of ID, for which any
+ * value will do.
+ */
 function msOf(id: string): number {
   return UUID.test(id) ? Number.parseInt(id.slice(0, 8) + id.slice(9, 13), 16) : 0;
 }
@@ -39,7 +46,10 @@ function hashOf(id: string): number {
   return (hash ^ (hash >>> HASH_BITS)) & (2 ** HASH_BITS - 1);
 }
 
-/** Whether the row of this task comes after a row key. For most ids the time alone decides. */
+/**
+ * Whether a task's row key sorts after `row_key`. Comparing the timestamps is usually enough, and avoids
+ * hashing.
+ */
 export function isTaskAfter(id: string, row_key: string): boolean {
   if (row_key === "") return true;
   const ms = msOf(id);
@@ -62,7 +72,10 @@ function compareUtf8(one: string, other: string): number {
   return one.length - other.length;
 }
 
-/** UTF-8 sorts characters that take two UTF-16 units, which are surrogates, after all others. */
+/**
+ * Maps a UTF-16 code unit to its rank in UTF-8 order, in which surrogate pairs sort after all other
+ * characters.
+ */
 function rank(unit: number): number {
   if (unit < 0xd800) return unit;
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;

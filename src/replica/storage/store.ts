@@ -1,7 +1,10 @@
 /**
- * Everything that a replica stores in SQLite: the log (log-store.ts), the records as of the last checkpoint (record-store.ts), and
- * in the table `state` its identity, the founding of the group, term and vote, the position of the checkpoint in the log, and the
- * injected fault.
+ * A replica's SQLite storage, which has three parts:
+ *
+ * - The Raft log (see log-store.ts).
+ * - The state machine's records as of the last checkpoint (see record-store.ts).
+ * - The `state` table, which holds metadata such as the replica's identity, the founding record, the term and
+ *   vote, the checkpoint position and any injected fault.
  */
 
 import { checkVersion, VERSIONS } from "../../protocol/versions.ts";
@@ -24,7 +27,10 @@ import type { Storing } from "./record-store.ts";
 import { checkTables, hasTables, TableSet } from "./table-set.ts";
 import { TrackedRecords } from "./tracked-records.ts";
 
-/** A fault that an operator has injected. It is stored, because it must outlive the instance until the operator ends it. */
+/**
+ * A fault that an operator has injected. It is persisted so that it lasts across restarts until the operator
+ * clears it.
+ */
 export interface FaultState {
   readonly stopped: boolean;
   readonly isolated: boolean;
@@ -33,7 +39,7 @@ export interface FaultState {
 }
 export const NO_FAULT: FaultState = { stopped: false, isolated: false, delay_ms: 0, drop_rate: 0 };
 
-/** The tables hold the state after the entry at `index`. */
+/** Describes the last checkpoint. The tables contain the state as of log entry `index`. */
 interface CheckpointState {
   readonly v: number;
   readonly generation: number;
@@ -43,53 +49,65 @@ interface CheckpointState {
   readonly configuration: RaftConfiguration;
 }
 
-/** See failure-record.ts. */
+/** A fatal error that terminated an instance (see failure-record.ts). */
 export interface Failure {
   /** The last entry that was applied. */
   readonly index: LogIndex;
-  /** Failures in a row at the same entry. */
+  /** The number of consecutive failures at this entry. */
   readonly count: number;
   readonly at: number;
   readonly error: string;
-  /** The version that failed. */
+  /** The release that was running. */
   readonly code: string;
 }
 
-/** See consensus/idle-position.ts. */
+/** The log position at which the cluster went idle (see consensus/idle-position.ts). */
 export type StoredIdlePosition =
   | {
       readonly term: Term;
       readonly index: LogIndex;
-      /** Absent in positions of older code, which stored the end of the log also if it was not committed. */
+      /**
+       * Confirms that `index` is committed. Older releases omit it, and may have stored an uncommitted
+       * position.
+       */
       readonly committed?: true;
       readonly tried_at?: undefined;
     }
-  /** When the replica last tried to take part again; 0 after it succeeded. */
+  /** When the replica last tried to rejoin the cluster, or 0 once it has succeeded. */
   | { readonly tried_at: number };
 
 interface StateValues {
-  /** The `v` of the identity is the version of the tables. */
+  /** The replica's identity. Its `v` also serves as the database's schema version. */
   identity: {
     readonly v: number;
     readonly name: string;
     readonly incarnation: string;
     readonly jurisdiction?: string;
   };
-  /** Only an object outside all jurisdictions has this: the jurisdiction of the cluster of its name (membership/retirement.ts). */
+  /**
+   * The jurisdiction that this cluster ID has claimed. Stored only by the object outside any jurisdiction
+   * (see membership/retirement.ts).
+   */
   jurisdiction: { readonly v: number; readonly name: string };
   founding: Founding;
   vote: { readonly v: number; readonly term: Term; readonly vote?: string; readonly leader?: string };
   fault: FaultState & { readonly v: number };
-  /** Set after this replica was removed: it takes no part in a founding, until it is added again. */
+  /**
+   * The replica's previous identity, if it was removed. This keeps it from bootstrapping or joining a cluster
+   * until it is added again.
+   */
   former: { readonly v: number; readonly founding_id: string; readonly incarnation: string };
-  /** This replica has stopped, because that leader has another founding (second-cluster.ts). */
+  /**
+   * Set if this replica has stopped because it bootstrapped a duplicate of the cluster that `leader` leads
+   * (see second-cluster.ts).
+   */
   second_cluster: { readonly v: number; readonly leader: string };
   checkpoint: CheckpointState;
-  /** This replica's state was found to differ from the majority's at this entry. */
+  /** Set if this replica's state has diverged from the majority's. `index` is where that was detected. */
   differs: { readonly v: number; readonly index: LogIndex };
   failure: Failure & { readonly v: number };
   log_start: LogPosition & { readonly v: number };
-  /** The counters of stored-metrics.ts. They include the entries up to `index`. */
+  /** The persisted counters, which cover the log entries up to `index` (see stored-metrics.ts). */
   metrics: {
     readonly v: number;
     readonly series: readonly Series[];
@@ -112,17 +130,17 @@ export class Store {
   #checkpoint: CheckpointState | undefined;
   #differsAt: LogIndex | undefined;
   #failure: Failure | undefined;
-  /** Another replica's tables, which are not complete yet. */
+  /** The staging tables into which a snapshot is being downloaded. */
   #staged: TableSet | undefined;
-  /** What exports keep while they are read. */
+  /** The space used by the overflow of exports in progress. */
   #overflowBytes = 0;
   rowsWritten = 0;
   /**
-   * The size of the database at the last checkpoint, because the current size would cost a query. It leaves out what exports
-   * keep, which is no reason to refuse a task.
+   * The database's size at the last checkpoint, cached because reading the current size costs a query. It
+   * excludes export overflow, which shouldn't cause tasks to be rejected.
    */
   bytesAtCheckpoint: number;
-  /** Calls of {@link write}. */
+  /** The number of calls to {@link write}. */
   writes = 0;
 
   constructor(storage: DurableObjectStorage) {
@@ -146,14 +164,17 @@ export class Store {
     );
   }
 
-  /** Marks the tables as of this version. Older code refuses them from then on. */
+  /**
+   * Checks the schema version and upgrades it to the current one, after which older code refuses to open the
+   * database.
+   */
   #upgrade(): void {
     const identity = this.state("identity");
     if (identity !== undefined) checkVersion("tables", "the state of this replica", identity);
     checkTables(this.#sql, this.#generation);
     if (identity === undefined) return;
     const { v, ...value } = identity;
-    // Tables that are new in version 3 are created when the others are opened.
+    // No migration is needed, because the tables added in version 3 are created when the others are opened.
     if (v < VERSIONS.tables.newest) this.setState("identity", value);
   }
 
@@ -167,7 +188,10 @@ export class Store {
     });
   }
 
-  /** Ends a superseded instance: the platform notices it only when it accesses storage. Call it before answering. */
+  /**
+   * Terminates this instance if a newer one has replaced it, which the platform only checks when storage is
+   * accessed. Call it before responding.
+   */
   assertCurrentInstance(): void {
     this.#sql.exec("SELECT 1 FROM state LIMIT 1").toArray();
   }
@@ -179,8 +203,8 @@ export class Store {
   }
 
   /**
-   * Returns false instead of throwing, because metrics are needed most when the database is full. The row is not counted,
-   * because that would change the metrics again.
+   * Persists metrics. Returns false instead of throwing, because metrics matter most when the database is
+   * full. The write isn't added to `rowsWritten`, because that would change the metrics again.
    */
   setMetrics<Key extends "metrics" | "requests">(key: Key, value: Omit<StateValues[Key], "v">): boolean {
     const { rowsWritten } = this;
@@ -201,7 +225,10 @@ export class Store {
     ).rowsWritten;
   }
 
-  /** Deletes identity, log, vote and founding: from now on this is a new replica. This object must not be used any more. */
+  /**
+   * Erases the replica's identity, log and records after its removal from the cluster. This `Store` must not
+   * be used afterward.
+   */
   leave(former: Omit<StateValues["former"], "v">): void {
     const staged = this.stageTables();
     this.#storage.transactionSync(() => {
@@ -226,12 +253,18 @@ export class Store {
     };
   }
 
-  /** The commit index is only a hint, and is stored with the next row of the log. */
+  /**
+   * Updates the commit index in memory. It is only a hint, so it isn't persisted until the next log row is
+   * written.
+   */
   hint(hardState: HardState): void {
     this.log.commitHint = hardState.commit;
   }
 
-  /** Stores that this entry is committed, so that a restart applies it again even without a leader. */
+  /**
+   * Persists the fact that `index` is committed, so that it is reapplied after a restart even if there is no
+   * leader.
+   */
   keepCommitted(index: number): void {
     if (index > (this.state("committed")?.index ?? 0)) this.setState("committed", { index });
   }
@@ -275,9 +308,9 @@ export class Store {
     return this.#tables;
   }
 
-  /** The records as of the checkpoint, for a state machine that begins there. */
+  /** Loads the records as of the last checkpoint, for a new state machine. */
   openRecords(): TrackedRecords {
-    // The old records are released first, because there is no memory for two sets.
+    // Release the old records first, because there isn't enough memory for two copies.
     this.#tables = undefined;
     this.#tables = new TrackedRecords(this.#sql, this.#generation);
     return this.#tables;
@@ -289,7 +322,7 @@ export class Store {
     return { last: { index, term, time }, configuration, handle: handleOf(generation, index) };
   }
 
-  /** Names a checkpoint at `index` for the Raft core. */
+  /** Returns the snapshot handle that identifies a checkpoint at `index` to the Raft core. */
   handle(index: LogIndex): string {
     return handleOf(this.#generation, index);
   }
@@ -306,7 +339,10 @@ export class Store {
     this.bytesAtCheckpoint = this.databaseBytes - this.#overflowBytes;
   }
 
-  /** Deletes entries up to `through`, in whole rows and at most `rowsMax` of them. Returns the number of entries deleted. */
+  /**
+   * Compacts the log up to `through`, freeing at most `rowsMax` complete rows. Returns the number of entries
+   * removed.
+   */
   compactLog(through: LogIndex, rowsMax: number): number {
     const { firstIndex } = this.log;
     this.#storage.transactionSync(() => {
@@ -318,7 +354,10 @@ export class Store {
     return this.log.firstIndex - firstIndex;
   }
 
-  /** Leaves no row with entries up to `through`, which a checkpoint includes. */
+  /**
+   * Physically deletes all log entries up to `through`, including those in freed rows. A checkpoint must
+   * already cover them.
+   */
   purgeLog(through: LogIndex): void {
     this.compactLog(through, Number.POSITIVE_INFINITY);
     this.rowsWritten += this.log.deleteFree(through);
@@ -330,13 +369,19 @@ export class Store {
     });
   }
 
-  /** Tables for a snapshot of another replica. They still hold what an earlier download has stored, also before a restart. */
+  /**
+   * Returns the staging tables for downloading a snapshot. They may still contain rows from an earlier
+   * download, even one from before a restart.
+   */
   stageTables(): TableSet {
     this.#staged ??= this.#storage.transactionSync(() => new TableSet(this.#sql, this.#generation + 1));
     return this.#staged;
   }
 
-  /** Runs `fill` in a transaction, unless the staged tables were replaced. It returns the rows written. */
+  /**
+   * Runs `fill` in a transaction, unless `tables` are no longer the staging tables. `fill` returns the number
+   * of rows that it wrote.
+   */
   fillStaged(tables: TableSet, fill: () => number): void {
     if (tables !== this.#staged) return;
     this.#storage.transactionSync(() => {
@@ -344,14 +389,14 @@ export class Store {
     });
   }
 
-  /** Deletes the staged tables, also those of an earlier instance, unless they are in use by now. */
+  /** Drops any staging tables that weren't installed, including those left by a previous instance. */
   dropStaged(): void {
     const staged = hasTables(this.#sql, this.#generation + 1) ? this.stageTables() : undefined;
     this.#staged = undefined;
     if (staged) this.#storage.transactionSync(() => staged.drop());
   }
 
-  /** The staged tables replace those in use and the log. */
+  /** Installs a snapshot by switching to the staging tables and discarding the log. */
   #install(snapshot: SnapshotDescriptor): void {
     const { last } = snapshot;
     this.rowsWritten += this.log.restart(last);
@@ -359,7 +404,7 @@ export class Store {
     this.#useStaged(snapshot);
   }
 
-  /** The staged tables replace those in use. The log stays, and must hold every entry after the snapshot. */
+  /** Switches to the staging tables but keeps the log, which must contain every entry after the snapshot. */
   replaceTables(snapshot: SnapshotDescriptor): void {
     this.#storage.transactionSync(() => this.#useStaged(snapshot));
   }
@@ -379,7 +424,7 @@ export class Store {
     this.#differsAt = undefined;
   }
 
-  /** The last failure of an instance of this replica. */
+  /** The most recent fatal error on this replica, from any instance. */
   get failure(): Failure | undefined {
     return this.#failure;
   }
@@ -394,7 +439,7 @@ export class Store {
     return this.#differsAt;
   }
 
-  /** The mark stays until a snapshot replaces the tables. */
+  /** Marks the state as diverged, until a snapshot replaces the tables. */
   markDiffering(index: LogIndex): void {
     this.setState("differs", { index });
     this.#differsAt = index;

@@ -1,7 +1,9 @@
 /**
- * Counters that outlive an instance. The platform unloads an idle replica after ten seconds, so a burst of work between two scrapes
- * would leave no trace. They are stored when the group becomes idle, and before they are shown: Prometheus would take a counter that
- * falls a little for one that has risen from zero.
+ * Persists counters across instances. Cloudflare evicts an idle replica after ten seconds, so a burst of work
+ * between two scrapes would otherwise leave no trace.
+ *
+ * We save the counters when the cluster goes idle, and also before reporting them. If a reported counter ever
+ * fell slightly, Prometheus would treat that as a reset and count its entire value again.
  */
 import type { LogIndex } from "../../raft/index.ts";
 import { type Series, Totals } from "../../telemetry/totals.ts";
@@ -11,15 +13,15 @@ type Lags = readonly (readonly [peer: string, entries: number])[];
 
 export interface StoredMetricsOptions {
   readonly store: Store;
-  /** Returns what was counted since this object was made. */
+  /** Returns the counts accumulated since this object was created. */
   readonly counted: () => readonly Series[];
-  /** Undefined unless this instance leads. */
+  /** Returns each follower's replication lag, or undefined if this replica isn't the leader. */
   readonly lags: () => Lags | undefined;
   readonly applied: () => LogIndex;
 }
 
 export class StoredMetrics {
-  /** How far the followers were behind when this replica last led. */
+  /** The followers' replication lag, as of the last time that this replica was the leader. */
   lags: Lags;
   readonly #options: StoredMetricsOptions;
   readonly #before: readonly Series[];
@@ -37,7 +39,7 @@ export class StoredMetrics {
     this.#saved = JSON.stringify([this.#counted(), lags]);
   }
 
-  /** Writes a row if anything was counted since the last time. Returns the totals of all instances. */
+  /** Persists the counters if they have changed. Returns the totals across all instances. */
   save(): Totals {
     const { store, lags, applied } = this.#options;
     const counted = this.#counted();
@@ -56,7 +58,10 @@ export class StoredMetrics {
   }
 }
 
-/** Routers come and go, so they leave their counts with a replica. Returns all that this one was given. */
+/**
+ * Adds a router's request counts to the stored totals, and returns those. Routers are short-lived, so they
+ * store their metrics on a replica.
+ */
 export function addRequests(store: Store, added: readonly Series[]): readonly Series[] {
   const known = store.state("requests")?.series ?? [];
   const { series } = new Totals(known).addAll(added);

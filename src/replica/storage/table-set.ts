@@ -1,6 +1,6 @@
 /**
- * All tables of records of a replica. Their names end with a generation number, so that a second set can be filled from another
- * replica's snapshot while the first is in use, and then replace it.
+ * A complete set of record tables. The table names end in a generation number, so that a snapshot can be
+ * downloaded into a second set while the first is in use, and then replace it.
  */
 import { readChunk } from "./chunks.ts";
 import { tableCreator, tableNames } from "./create-table.ts";
@@ -11,13 +11,13 @@ import { isRowKeyAfter, rowKey } from "./row-keys.ts";
 
 export type RecordRow = readonly ["records", table: StoredTable, key: string, body: string | null];
 
-/** Any row of the tables, with its columns in order. A record without a body is deleted. */
+/** A row of any table, as sent in a snapshot. A record with a null body represents a deletion. */
 export type TableRow =
   | RecordRow
   | readonly ["live", number: number, body: string]
   | readonly ["arrivals", number: number, first: number, last: number, body: string];
 
-/** Records are sent to other replicas in the order of tables, and within a table in the order of row keys. */
+/** A cursor into a snapshot's records, which are ordered by table and then by row key. */
 export type RecordPosition = readonly [table: StoredTable | "", place: string];
 
 export const FIRST_POSITION: RecordPosition = ["", ""];
@@ -31,10 +31,12 @@ export function isAfter([table, place]: RecordPosition, other: RecordPosition): 
   return isRowKeyAfter(table, place, other[1]);
 }
 
-/** Tables that do not belong to one kind of record. */
+/** The auxiliary tables, which don't correspond to a record kind. */
 const OTHER_TABLES: ReadonlySet<string> = new Set(["live", "arrivals", "sharing", "long"]);
 
-/** @throws {UnknownKind} if newer code has stored records in a table that this code does not have */
+/**
+ * Throws {@link UnknownKind} if a newer release has stored records of a kind that this one doesn't support.
+ */
 export function checkTables(sql: SqlStorage, generation: number): void {
   for (const name of tableNames(sql)) {
     const [, kind = "", number] = /^(\w+)_(\d+)$/.exec(name) ?? [];
@@ -84,7 +86,7 @@ export class TableSet {
     for (const name of [this.#sharing, this.live, this.arrivals]) this.#sql.exec(`DROP TABLE ${name}`);
   }
 
-  /** Returns the number of rows written. */
+  /** Writes a row to the appropriate table. Returns the number of rows written. */
   put(row: TableRow): number {
     switch (row[0]) {
       case "records": {
@@ -106,20 +108,20 @@ export class TableSet {
     }
   }
 
-  /** Returns the number of rows written. */
+  /** Empties the `live` or `arrivals` table. Returns the number of rows written. */
   clearNumbered(table: "live" | "arrivals"): number {
     const long = table === "live" ? this.#long.deleteWhere((owner) => owner.startsWith(liveOwner(""))) : 0;
     return long + this.#sql.exec(`DELETE FROM ${this[table]}`).rowsWritten;
   }
 
-  /** Returns the number of rows written. */
+  /** Writes a segment. Returns the number of rows written. */
   putLive(number: number, body: string): number {
     const { text, rows } = this.#long.split(liveOwner(number), body);
     const query = `INSERT OR REPLACE INTO ${this.live} (number, body) VALUES (?, ?)`;
     return rows + this.#sql.exec(query, number, text).rowsWritten;
   }
 
-  /** Returns the number of rows written. */
+  /** Deletes a segment. Returns the number of rows written. */
   deleteLive(number: number): number {
     const long = this.#long.delete(liveOwner(number));
     return long + this.#sql.exec(`DELETE FROM ${this.live} WHERE number = ?`, number).rowsWritten;
@@ -132,13 +134,16 @@ export class TableSet {
     return this.#long.join(liveOwner(number), row.body);
   }
 
-  /** Numbers of the rows, oldest first. */
+  /** The numbers of all segments, oldest first. */
   get liveNumbers(): readonly number[] {
     const rows = this.#sql.exec<{ number: number }>(`SELECT number FROM ${this.live} ORDER BY number`);
     return Array.from(rows, ({ number }) => number);
   }
 
-  /** The first records after `after`, all of one table: as many as fit, but at least one if there is any. */
+  /**
+   * Reads the next chunk of records after a position, all from one table. Returns at least one unless none
+   * remain.
+   */
   recordsAfter(after: RecordPosition, charactersMax: number): readonly RecordRow[] {
     for (const [table, records] of this.#tables) {
       if (table < after[0]) continue;

@@ -1,4 +1,7 @@
-/** Records that remember their errors, to tell them from errors of the state machine, which reads and writes them. */
+/**
+ * A record store that remembers the errors it throws. They propagate through the state machine, and we need
+ * to distinguish them from the state machine's own errors.
+ */
 import type { RecordTypes, Table } from "../../state-machine/record-store.ts";
 import { RecordStore } from "./record-store.ts";
 
