@@ -1,6 +1,7 @@
 /**
- * Finds out whether a process has started another one that has the hook. Shells and other programs may run between the two, so the parent
- * names an empty temporary file in the environment, and the child's hook deletes it.
+ * Detects whether this process has started a child that also loads the hook. There may be a shell or another
+ * program between the two, so the parent passes the path of an empty marker file in the environment, and the
+ * child's hook deletes that file.
  */
 import { randomUUID } from "node:crypto";
 import { subscribe } from "node:diagnostics_channel";
@@ -11,7 +12,10 @@ import { basename, resolve } from "node:path";
 const PARENT = "_TROIKA_HOOK_PARENT";
 const MARKER = /^troika-hook-[\da-f-]{36}$/;
 
-/** The program must run even if the temporary directory is read-only. It then gets a warning that it may not need. */
+/**
+ * Runs `action` and returns false if it throws. The user's program must keep working even if the temporary
+ * directory is read-only. At worst, it prints an unnecessary warning.
+ */
 function succeeds(action: () => void): boolean {
   try {
     action();
@@ -22,9 +26,10 @@ function succeeds(action: () => void): boolean {
 }
 
 /**
- * Reports this process to its parent, and watches its own children.
- * @param isNeeded whether the answer still matters
- * @returns a function that stops watching, and returns whether a child had the hook by then
+ * Tells the parent process that this one has loaded the hook, and starts watching for children that load it.
+ *
+ * @param isNeeded Returns whether the caller still needs the result.
+ * @returns A function that stops watching and returns whether any child has loaded the hook.
  */
 export function watchChildren(isNeeded: () => boolean): () => boolean {
   const parent = process.env[PARENT] ?? "";
@@ -33,7 +38,7 @@ export function watchChildren(isNeeded: () => boolean): () => boolean {
   process.env[PARENT] = marker;
   let is_marked = false;
   let answer: boolean | undefined;
-  // Node publishes this before it starts the child.
+  // Node publishes to this channel before it spawns the child, so the marker is created in time.
   subscribe("child_process", () => {
     if (answer === undefined && isNeeded())
       is_marked ||= succeeds(() => writeFileSync(marker, "", { flag: "wx" }));

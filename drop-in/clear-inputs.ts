@@ -1,6 +1,7 @@
 /**
- * Decides what a sealed call sends in the clear. The cluster needs a circuit's public inputs to verify the proof, but it may lie about
- * which those are. So its list of signals only asks for values, and the caller's own zkey and wasm decide whether a value is public.
+ * Decides which inputs a sealed call sends unencrypted. The cluster needs a circuit's public inputs to verify
+ * the proof, but a malicious cluster could claim that a private input is public. So we treat its list of
+ * signals as a request, and check each one against the caller's own zkey and wasm.
  */
 import type { RegisteredCircuit } from "../src/api/circuits.ts";
 import { rootOf } from "../src/proofs/signal-input.ts";
@@ -9,18 +10,21 @@ import { type Calculator, loadCalculator } from "../worker-sim/prover/calculator
 import { assertFits, bytesAt, type LocalKey, withSource } from "./local-files.ts";
 import type { FileArgument } from "./types.ts";
 
-/** The values of each signal, as decimals. A field of a bus has its full name, such as `p[0].x`. */
+/** Maps each signal to its values, as decimal strings. Bus fields use their full name, such as `p[0].x`. */
 export type Signals = Readonly<Record<string, readonly string[]>>;
 
 type Locate = ReturnType<Calculator["locator"]>;
 
 const LOCATORS_MAX = 16;
-/** Compiling a large wasm takes seconds. The key is the hash of the wasm and that of the zkey. */
+/** Caches locators by the hashes of the wasm and the zkey, because compiling a large wasm takes seconds. */
 const locators = new Map<string, Locate>();
 
 const notSent = (reason: string) => new Error(`Nothing was sent: ${reason}`);
 
-/** Returns the public inputs of `prove`. The cluster names them, but every value is one of the key's public values. */
+/**
+ * Returns the public inputs for a `prove` call. The cluster supplies only the names. All values come from
+ * `public_values`, so no private value can leak.
+ */
 export function namedPublicValues(circuit: RegisteredCircuit, public_values: readonly string[]): Signals {
   const named: [string, readonly string[]][] = [];
   let at = 0;
@@ -35,25 +39,34 @@ export function namedPublicValues(circuit: RegisteredCircuit, public_values: rea
   return Object.fromEntries(named);
 }
 
-/** Returns the inputs that the cluster asks for. They are not known to be public. */
+/**
+ * Returns the inputs that the cluster wants unencrypted. Use `assertPublic` to check that they are public.
+ */
 export function requestedInputs(circuit: RegisteredCircuit, input: Signals): Signals {
   const roots = new Set(circuit.signals?.flatMap(({ name, from }) => (from === "input" ? rootOf(name) : [])));
   return Object.fromEntries(Object.entries(input).filter(([name]) => roots.has(rootOf(name))));
 }
 
-/** Returns the locator, or the reason why the wasm can't show which inputs are public. */
+/**
+ * Returns a function that finds an input's position among the public signals, or a message explaining why
+ * that isn't possible with this wasm.
+ */
 async function locatorOf(wasm: FileArgument, key: LocalKey): Promise<Locate | string> {
   const calculator = await loadCalculator(await withSource(wasm, (all) => bytesAt(all, 0, all.size)));
   if (calculator === undefined) return "a wasm from circom 1 doesn't show which inputs are public";
-  // With another circuit's key, private inputs could lie among the places of public signals.
+  // If the key belonged to a different circuit, its range of public signals could include private inputs.
   assertFits(calculator, key);
-  // The last input starts the calculation, after which an output can look like that input.
+  // Setting the last input triggers the witness calculation, after which we could mistake an output for that
+  // input.
   if (calculator.input_size === 1)
     return "the wasm of a circuit with a single input does not show whether it is public";
   return calculator.locator(key.public_count);
 }
 
-/** Returns the public inputs as `circuits add --public` takes them, or nothing if the wasm can't show them. */
+/**
+ * Lists the public inputs in the format of `circuits add --public`. Returns an empty list if they can't be
+ * determined from the wasm.
+ */
 export async function publicInputsOf(
   input: Signals,
   wasm: FileArgument,
@@ -72,7 +85,7 @@ export async function publicInputsOf(
     .map(({ text }) => text);
 }
 
-/** Throws unless the caller's files place every value of `inputs` among the public signals. */
+/** Throws unless the caller's own wasm and zkey show that every value in `inputs` is a public signal. */
 export async function assertPublic(
   inputs: Signals,
   wasm: { readonly file: FileArgument; readonly sha256: string },

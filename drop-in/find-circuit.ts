@@ -11,17 +11,20 @@ export interface Wanted {
   readonly zkey: { readonly sha256: string; readonly path: string | undefined };
   /** Only `fullProve` has a wasm. */
   readonly wasm?: Wanted["zkey"];
-  /** Returns the names for `--public`. It compiles the wasm, so it is called only for a key that isn't registered. */
+  /**
+   * Returns the signal names for `--public`. This compiles the wasm, so we only call it when the user needs
+   * to register a circuit.
+   */
   readonly publicInputs?: () => Promise<readonly string[]>;
 }
 
-/** Why no circuit fits, and whether registering one would help. */
+/** Why no circuit matched, and whether registering one would help. */
 interface Miss {
   readonly reason: string;
   readonly needs_circuit: boolean;
 }
 
-/** The last list of each cluster. It is read again when it has no fitting circuit. */
+/** Caches each cluster's list of circuits. We refetch the list when it contains no match. */
 const lists = new WeakMap<Client, readonly RegisteredCircuit[]>();
 
 export function forgetCircuits(client: Client): void {
@@ -52,7 +55,10 @@ async function readList(client: Client, signal: AbortSignal): Promise<readonly R
   return all;
 }
 
-/** Libraries give all their files names such as `final.zkey`, so the name includes the start of the key's hash. */
+/**
+ * Suggests an unused circuit name. It includes a prefix of the key's hash, because libraries tend to use
+ * generic file names such as `final.zkey`.
+ */
 function nameFor({ zkey, wasm }: Wanted, all: readonly RegisteredCircuit[]): string {
   const stem = /[a-z0-9][\w.-]{0,63}/i.exec(parse(wasm?.path ?? zkey.path ?? "").name)?.[0] ?? "circuit";
   const first = `${stem}-${zkey.sha256.slice(0, 8)}`;
@@ -61,7 +67,10 @@ function nameFor({ zkey, wasm }: Wanted, all: readonly RegisteredCircuit[]): str
   return name;
 }
 
-/** The command needs no `.sym` file, and works in any directory. */
+/**
+ * Builds the `troika circuits add` command that we suggest to the user. It works from any directory and
+ * doesn't need a `.sym` file.
+ */
 async function addCommand(wanted: Wanted, all: readonly RegisteredCircuit[]): Promise<string> {
   const quoted = (word: string) =>
     /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;

@@ -1,4 +1,7 @@
-/** Reads the caller's zkey, witness and wasm, in the forms that snarkjs takes. Nothing here comes from the cluster. */
+/**
+ * Reads the caller's zkey, witness and wasm, in any form that snarkjs accepts. None of this data comes from
+ * the cluster.
+ */
 import { createHash } from "node:crypto";
 import { open } from "node:fs/promises";
 import { sha256Of } from "../src/client/files.ts";
@@ -18,7 +21,10 @@ export interface LocalKey extends WitnessShape {
 }
 
 interface LocalSource extends FileSource {
-  /** Changes with the content. A file's comes from its descriptor, because its path may name a newer file by now. */
+  /**
+   * A cache key that changes whenever the content does. It is derived from the open file descriptor, because
+   * the path may already point to a newer file.
+   */
   readonly version?: string;
 }
 
@@ -34,7 +40,9 @@ export function pathOf(file: FileArgument): string | undefined {
   return typeof file === "string" ? file : Object(file).fileName;
 }
 
-/** The pages are not copied, because a key can have gigabytes. */
+/**
+ * Wraps in-memory pages as a file source without concatenating them, because a key can be gigabytes in size.
+ */
 function inMemory(pages: readonly Uint8Array[]): FileSource {
   const size = pages.reduce((sum, { length }) => sum + length, 0);
   async function copy(start: number, end: number): Promise<ArrayBuffer> {
@@ -74,7 +82,10 @@ export async function bytesAt(source: FileSource, at: number, length: number): P
   return Buffer.from(await source.slice(Math.min(at, source.size), at + length).arrayBuffer());
 }
 
-/** A file is hashed again only after it has changed. Content in memory is recognised by `fingerprint`, if the caller has one. */
+/**
+ * Returns the SHA-256 of `source`. A file's hash is cached until the file changes. The hash of in-memory
+ * content is cached only if the caller passes a `fingerprint` that identifies it.
+ */
 export async function hashOf(source: LocalSource, fingerprint?: string): Promise<string> {
   const key = source.version ?? fingerprint;
   if (key === undefined) return sha256Of(source, {});
@@ -85,7 +96,10 @@ export async function hashOf(source: LocalSource, fingerprint?: string): Promise
   return hash;
 }
 
-/** Returns a function that reads the beginning of a section. Both formats list each section's id, length and content. */
+/**
+ * Indexes a zkey or wtns file, and returns a function that reads the first bytes of a section. In both
+ * formats, each section consists of an ID, a length and the content.
+ */
 async function sectionsOf(source: FileSource, kind: "zkey" | "wtns") {
   const invalid = () =>
     new Error(
@@ -126,7 +140,8 @@ export function readKey(zkey: FileArgument): Promise<LocalKey> {
     const [_base_field, order] = [integer(count()), integer(count())];
     const [variables, public_count, _domain] = [count(), count(), count()];
     const witness_size = protocol === "groth16" ? variables : variables - count();
-    // Programs read the same key into a new buffer for each proof. The header and the ends have the points of the verifying key.
+    // Programs often load the same key into a new buffer for each proof. To avoid rehashing it, we identify
+    // it by its header and its first and last bytes, which contain the points of the verifying key.
     const fingerprint = createHash("sha256").update(`${source.size}`).update(content);
     for (const at of [0, Math.max(0, source.size - SAMPLE_BYTES)])
       fingerprint.update(await bytesAt(source, at, SAMPLE_BYTES));
@@ -142,7 +157,10 @@ export function assertFits(witness: WitnessShape, key: LocalKey): void {
     throw new Error(`Invalid witness length. Circuit: ${key.witness_size}, witness: ${witness.witness_size}`);
 }
 
-/** Reads only the values that the key makes public. They follow the constant 1. */
+/**
+ * Reads only the public values from a witness. They come right after the constant 1, and the key determines
+ * how many there are.
+ */
 export async function publicValuesOf(witness: FileSource, key: LocalKey): Promise<readonly string[]> {
   const section = await sectionsOf(witness, "wtns");
   const header = await section(1, HEADER_BYTES_MAX);

@@ -9,7 +9,10 @@ function copyOf(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, copyOf(part)]));
 }
 
-/** snarkjs 0.7 changed the proofs of PLONK and FFLONK, and the cluster makes only the new ones. */
+/**
+ * Throws if the program's snarkjs is too old to verify the cluster's proofs. snarkjs 0.7 changed the PLONK
+ * and FFLONK proof formats, and the cluster only generates the new ones.
+ */
 function assertVerifiable(protocol: Protocol, entry: string | undefined): void {
   if (protocol === "groth16" || entry === undefined) return;
   const manifest = entry.replace(/(?:build[\\/])?[^\\/]+$/, "package.json");
@@ -21,8 +24,10 @@ function assertVerifiable(protocol: Protocol, entry: string | undefined): void {
 }
 
 /**
- * The client is loaded by the first call, because the hook runs in every process and thread of a program.
- * @param findEntry returns the main file of the snarkjs that will verify the proofs, if the program has one
+ * Creates `fullProve` and `prove` for a protocol. They load the client lazily, because the hook runs in every
+ * process and thread of the user's program.
+ *
+ * @param findEntry Returns the entry point of the snarkjs that will verify the proofs, if one is installed.
  */
 export function provingOf(protocol: Protocol, findEntry: () => string | undefined): Proving {
   function calls() {
@@ -31,7 +36,7 @@ export function provingOf(protocol: Protocol, findEntry: () => string | undefine
   }
   return {
     async fullProve(input, wasm, zkey) {
-      // As with snarkjs, the caller may change its input as soon as this function has returned.
+      // Copy the input synchronously. With snarkjs, callers may modify it without waiting for the promise.
       const copy = copyOf(input) as object;
       return (await calls()).fullProve(protocol, copy, wasm, zkey);
     },

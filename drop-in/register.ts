@@ -1,4 +1,7 @@
-/** `node --import troika/snarkjs/register`: every copy of snarkjs that the program loads proves on a cluster, or the user is warned. */
+/**
+ * The hook that `node --import troika/snarkjs/register` installs. It makes every copy of snarkjs in the
+ * program prove on a cluster, and warns about any copy that it can't patch.
+ */
 import Module from "node:module";
 import { types } from "node:util";
 import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
@@ -9,13 +12,20 @@ import { inspectSoon } from "./required-modules.ts";
 import { type Findings, markFound, newFindings, warnOfCopy, warnOnce, wasFound } from "./warnings.ts";
 
 const JEST = /[\\/]jest-runtime[\\/]/;
-/** A server does not exit, so the warning also comes after this time. */
+/**
+ * How long to wait before warning that the hook is unused. We also check on exit, but a server may never
+ * exit.
+ */
 const WARN_AFTER_MS = 30_000;
 
 const findings = (getEnvironmentData(REPLACE) ?? newFindings()) as Findings;
 setEnvironmentData(REPLACE, findings);
 
-/** @param entry the path of the file that exports `own` */
+/**
+ * Returns snarkjs's protocol namespaces, with their proving functions replaced by ours.
+ *
+ * @param entry The path of the snarkjs file that exports `own`.
+ */
 function replace(own: Readonly<Record<string, object | undefined>>, entry: string): object {
   markFound(findings);
   const protocols = (["groth16", "plonk", "fflonk"] as const).filter((name) => name in own);
@@ -26,7 +36,8 @@ function replace(own: Readonly<Record<string, object | undefined>>, entry: strin
 Object.assign(globalThis, { [Symbol.for(REPLACE)]: replace });
 
 /**
- * Earlier versions of `registerHooks` make CommonJS bypass `Module.prototype.load`, and crash next to other loaders:
+ * Whether `registerHooks` is safe to use in this version of Node. In earlier versions, it makes CommonJS
+ * bypass `Module.prototype.load`, and crashes when combined with other loaders:
  * https://github.com/nodejs/node/issues/57327
  */
 function hasWorkingSyncHooks(): boolean {
@@ -55,9 +66,9 @@ modules.load = function (filename) {
   else if (!has_sync_hooks && types.isModuleNamespaceObject(this.exports)) inspectSoon(findings);
 };
 
-/** This catches the loaders that hide snarkjs from all the checks above. */
+/** Warns if the hook has never seen snarkjs. This catches loaders that bypass all the checks above. */
 function warnIfUnused(hasHookedChild: () => boolean): void {
-  // A launcher such as npm or Vitest leaves snarkjs to its child, which has its own hook.
+  // With a launcher such as npm or Vitest, snarkjs is loaded by a child process, which has its own hook.
   if (hasHookedChild() || wasFound(findings)) return;
   warnOnce(
     findings,

@@ -1,13 +1,16 @@
 /**
- * Older versions of Node run no hook for the imports of an ES module that `require` loads. Only V8's list of scripts shows
- * whether snarkjs was among them.
+ * Detects copies of snarkjs that bypassed the hook. When `require` loads an ES module, older versions of Node
+ * don't run hooks for that module's imports, so we have to search V8's list of loaded scripts.
  */
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { isEntry } from "./module-hooks.ts";
 import { type Findings, warnOfCopy, warnOnce } from "./warnings.ts";
 
-/** The wrapper of snarkjs is left out, because its `sourceURL` is no file. Throws if this Node has no inspector. */
+/**
+ * Lists the files that V8 has loaded. This excludes our snarkjs wrapper, whose `sourceURL` isn't a file URL.
+ * Throws if Node was built without the inspector.
+ */
 function loadedFiles(): readonly URL[] {
   const { Session }: typeof import("node:inspector") = createRequire(import.meta.url)("node:inspector");
   const session = new Session();
@@ -38,7 +41,10 @@ function inspect(findings: Findings): void {
 
 let is_due = false;
 
-/** One inspection covers all the modules that the program requires in a row. It precedes any proof, which has to read files first. */
+/**
+ * Schedules an inspection in a microtask, so that consecutive `require` calls share one. It still runs before
+ * any proof, because proving has to read files first.
+ */
 export function inspectSoon(findings: Findings): void {
   if (is_due) return;
   is_due = true;

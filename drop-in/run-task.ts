@@ -1,4 +1,4 @@
-/** Runs one call as a task: submits it, waits for it, and removes what the call has created. */
+/** Runs one proving call as a task: submits it, waits for the result, and cleans up afterward. */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RegisteredCircuit } from "../src/api/circuits.ts";
@@ -17,20 +17,26 @@ import { say } from "./stderr.ts";
 export interface Order {
   readonly circuit: RegisteredCircuit;
   readonly input: Signals;
-  /** The only inputs that a sealed task may have outside its envelope. */
+  /** The only inputs that a sealed task may send unencrypted. */
   readonly clear: Signals;
   readonly file?: { readonly name: "input" | "witness"; readonly source: FileSource };
 }
 
-/** A call that has waited this long says why, and looks at the reason again at this interval. */
+/** How often a waiting call checks why its task hasn't finished, so that it can tell the user. */
 const REPORT_MS = 10_000;
 const PAUSE_MS = 1_000;
-/** A new cluster knows no stored token until its import. A refusal that lasts longer than this is a revocation. */
+/**
+ * How long to keep retrying while the token is rejected. A cluster that is being restored doesn't recognize
+ * stored tokens until they are imported. After this long, we assume that the token was revoked.
+ */
 const RESTORE_MS = 3_600_000;
-/** The time for each request that removes something. It covers an election. */
+/** Options for cleanup requests, which are retried for long enough to outlast a leader election. */
 const TIDY = { retry_for_ms: 10_000 };
 
-/** Reports each new reason for a wait, and repeats requests while the cluster is down or full. */
+/**
+ * Retries requests while the cluster is down or full, and prints the reason for the delay whenever it
+ * changes.
+ */
 class Patience {
   readonly #circuit: string;
   readonly signal: AbortSignal;
@@ -46,7 +52,11 @@ class Patience {
     this.#reason = reason;
   }
 
-  /** @param refusal_ms how long the cluster may refuse the token */
+  /**
+   * Retries `request` until it succeeds or fails with a non-retryable error.
+   *
+   * @param refusal_ms How long to keep retrying after the first `unauthorized` error.
+   */
   async repeat<Answer>(request: () => Promise<Answer>, refusal_ms = 0): Promise<Answer> {
     for (let refused_since = Infinity; ; ) {
       try {
@@ -63,7 +73,7 @@ class Patience {
   }
 }
 
-/** Returns undefined if the task has vanished. */
+/** Waits for the task to finish. Returns undefined if it no longer exists. */
 async function ended(client: Client, task_id: string, patience: Patience): Promise<TaskAnswer | undefined> {
   const options = { timeout_ms: REPORT_MS, signal: patience.signal };
   for (;;) {
@@ -96,7 +106,8 @@ async function bodyOf(
   patience: Patience,
 ): Promise<{ readonly files?: Readonly<Record<string, { readonly file_id: string }>> }> {
   const onTrouble = (reason: string) => patience.report(`Retrying the upload: ${reason}.`);
-  // A second upload would put a second hold on the file, which would outlast the task.
+  // Let the upload retry internally. Starting it over would add a second hold, which would keep the file
+  // stored after the task is deleted.
   const options = {
     signal: patience.signal,
     keep_ms: 0,
@@ -112,13 +123,13 @@ async function bodyOf(
   const stored = await sealed_file?.upload(client, options);
   const request = { input, ...(file && stored && { files: { [file.name]: stored } }) };
   const body = await seal(circuit.name, request, { recipient, public: Object.keys(clear) });
-  // `seal` also shows an input called `return`, which is public only in Noir.
+  // `seal` also leaves an input named `return` unencrypted, but that input is only public in Noir.
   if (Object.keys(body.input).some((name) => !Object.hasOwn(clear, name)))
     throw new Error("Nothing was sent: `return` is not an input of the circuit.");
   return body;
 }
 
-/** Returns undefined if the call must submit again. */
+/** Submits the task and waits for it to finish. Returns undefined if it needs to be resubmitted. */
 async function attempt(
   client: Client,
   circuit: RegisteredCircuit,
@@ -131,9 +142,11 @@ async function attempt(
   const { task_id, status } = await patience
     .repeat(() => submit({ signal: patience.signal }))
     .catch(async (error: unknown) => {
-      // The client ends the hold of a file itself after a refusal.
+      // After a definite rejection, there is nothing to clean up, because the client releases the uploaded
+      // file.
       if (error instanceof ClientError && !isUncertain(error)) throw error;
-      // The submission may have arrived. Its repetition returns the task's id.
+      // The submission may have arrived anyway. Resend it with the same idempotency key to learn the task's
+      // ID, so that we can delete the task.
       const late = await submit({ retry_for_ms: 0, signal: AbortSignal.timeout(PAUSE_MS) }).catch(
         () => undefined,
       );
@@ -155,7 +168,7 @@ async function attempt(
   } finally {
     if (is_own) await removeTask(client, task_id, task === undefined);
   }
-  // The call that has created a shared task cancels it at its own time limit.
+  // We may be sharing the task with an identical call, which cancels it on its own timeout. If so, resubmit.
   return !is_own && (task?.status === "cancelled" || task?.status === "expired") ? undefined : task;
 }
 
@@ -173,7 +186,8 @@ export async function runTask(settings: Settings, order: Order, signal: AbortSig
       if (task?.status === "completed") return task;
       if (task === undefined) continue;
       const { error = `its task is ${task.status}` } = task;
-      // A sealed task withholds the reason, but the call has already checked the witness's format.
+      // A sealed task's error omits the details. We have already validated the witness's format, so the
+      // likely cause is a violated constraint.
       const is_witness = file?.name === "witness" && error.startsWith("invalid-input");
       const advice = is_witness
         ? " (To find the constraint that the witness violates, run `snarkjs wtns check`.)"

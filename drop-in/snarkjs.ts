@@ -1,4 +1,7 @@
-/** `troika/snarkjs`: snarkjs's `groth16`, `plonk` and `fflonk`, which prove on a cluster. */
+/**
+ * `troika/snarkjs`: drop-in replacements for snarkjs's `groth16`, `plonk` and `fflonk` that prove on a
+ * cluster.
+ */
 import { createRequire } from "node:module";
 import { provingOf } from "./proving.ts";
 import type { Proving } from "./types.ts";
@@ -9,7 +12,7 @@ export type { FileArgument, ProofResult, Proving } from "./types.ts";
 type Own<Name extends string> = Record<Name, (...args: any[]) => Promise<any>>;
 type Common = "verify" | "exportSolidityCallData";
 
-/** Returns the main file of the snarkjs that the program has installed. This package does not bring one. */
+/** Finds the entry point of the program's own snarkjs, since this package doesn't include one. */
 function findEntry(): string | undefined {
   for (const place of [process.argv[1], `${process.cwd()}/`, import.meta.url]) {
     try {

@@ -1,7 +1,12 @@
 /**
- * A process between the launcher and one of its programs. It runs the program in a process group of its own, and ends the whole
- * group in three cases: on a signal, when the program ends (a killed wrangler does not end its workerd), and when the launcher
- * ends, also by SIGKILL. Only guarded.ts starts it.
+ * The guard is a small process that sits between a parent (the "launcher") and a program, and makes sure that
+ * the program leaves no processes behind. Only guarded.ts starts it.
+ *
+ * It runs the program in a separate process group, and terminates the entire group when:
+ *
+ * - the guard receives a signal;
+ * - the program exits (killing wrangler doesn't stop its workerd, for example);
+ * - the launcher exits, even if it was killed with SIGKILL.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { getPriority, setPriority } from "node:os";
@@ -11,7 +16,7 @@ import { otherThreadIds, processIds, statOf } from "./proc.ts";
 import { shortPathOf } from "./short-path.ts";
 
 export interface GuardOrder {
-  /** The program's directory and environment, if they are not the guard's own. */
+  /** The program's working directory. This and `env` default to the guard's own. */
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly command: string;
@@ -23,29 +28,38 @@ export interface GuardOrder {
   /** Whether the program reads the guard's standard input. */
   readonly stdin: boolean;
   /**
-   * After an exit with 0, the guard signals nothing until the launcher sends a message. If a signal comes first, the program counts as
-   * ended by it, because its work may be cut short.
+   * If the program exits with status 0, leave its remaining processes running until the launcher sends a
+   * message. If a signal arrives first, the program is reported as killed by that signal, because its work
+   * may be incomplete.
    */
   readonly lingers?: boolean | undefined;
-  /** The program's directory for temporary files. `TMPDIR` gets a short path of it. */
+  /** The program's temporary directory. `TMPDIR` is set to a short path that leads to it. */
   readonly temporary?: string | undefined;
 }
 
-/** `group` is the process group of the program, and the process id of its first process. */
+/**
+ * A status update from the guard to the launcher. `group` is the program's process group ID, which is also
+ * its PID.
+ */
 export type GuardMessage =
   | { readonly type: "running"; readonly group: number }
   | { readonly type: "failed"; readonly reason: string }
   | { readonly type: "lingering" }
   | { readonly type: "ended"; readonly code: number | null; readonly signal: string | null };
 
-/** In a clone, stripping the guard's types would otherwise take most of its start. The program does not inherit this cache. */
+/**
+ * Node's compile cache for the guard. In a source checkout, type stripping would otherwise dominate the
+ * guard's startup time. The program doesn't inherit this setting.
+ */
 export const COMPILE_CACHE = fileURLToPath(new URL("../node_modules/.cache/guard", import.meta.url));
 const POLL_MS = 40;
-/** The grace period is shorter if the launcher has ended, because its programs have nothing left to finish. */
+/**
+ * A shorter grace period for when the launcher has exited, since its programs have nothing left to finish.
+ */
 const ORPHAN_GRACE_MS = 1_000;
 const KILL_WAIT_MS = 2_000;
 
-/** Whether a process of the group is still running. */
+/** Whether any process in the group is still running. */
 export function groupLives(group: number): boolean {
   try {
     process.kill(-group, 0);
@@ -66,7 +80,7 @@ export function signalGroup(group: number, signal: NodeJS.Signals): void {
   try {
     process.kill(-group, signal);
   } catch {
-    // The group has ended already.
+    // The group has already exited.
   }
 }
 
@@ -85,9 +99,10 @@ export async function endGroup(group: number, grace_ms: number): Promise<void> {
  * loop, so on a busy machine, a child's exit or a message can overtake a signal that came before it.
  */
 async function signalsHandled(): Promise<void> {
-  // There is no time limit, because a stalled thread may hold a signal. The launcher can still stop the guard.
+  // There is no timeout, because a stalled thread may still have a signal to deliver. The launcher can still
+  // stop the guard.
   while (otherThreadIds().some((id) => statOf(id)?.busy)) await sleep(1);
-  // The current turn of the loop may have polled for signals already.
+  // Yield twice, because the current iteration of the event loop may already have polled for signals.
   await nextTurn();
   await nextTurn();
 }
@@ -101,7 +116,10 @@ function failToStart(error: Error): never {
   process.exit(1);
 }
 
-/** Node emits some errors of a start, but throws others, such as ENOMEM and ETXTBSY. Neither kind may pass for the program's own exit. */
+/**
+ * Spawns the program. Node emits some spawn errors as events and throws others, such as ENOMEM and ETXTBSY.
+ * We report both as a failure to start, so that they aren't mistaken for the program exiting.
+ */
 function start({ command, args, cwd, env = process.env, nice, stdin, temporary }: GuardOrder): ChildProcess {
   try {
     // Only root may lower its niceness.
@@ -118,7 +136,8 @@ function start({ command, args, cwd, env = process.env, nice, stdin, temporary }
 }
 
 function guard(order: GuardOrder): void {
-  // The listeners come first, because a signal would otherwise end the guard and leave the new program running.
+  // Install the listeners before spawning. Otherwise, a signal could kill the guard and leave the program
+  // running.
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
     process.on(signal, () => interrupt(signal, order.grace_ms));
   }

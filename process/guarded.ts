@@ -1,4 +1,4 @@
-/** Runs a program with a guard (guard.ts), which ends all processes that the program has started. */
+/** Runs a program under a guard process (guard.ts), which cleans up every process that the program starts. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -16,21 +16,27 @@ export interface Ended {
 export interface Guarded {
   /** The process id of the guard, which is the program's parent. */
   readonly guard: number | undefined;
-  /** Returns the id of the program's first process and of its group, once it runs. */
+  /** Returns the program's PID, which is also its process group ID, or undefined if it hasn't started yet. */
   group(): number | undefined;
   /** Null unless the program was started with `stdin`. */
   readonly stdin: Writable | null;
   readonly stdout: Readable;
   readonly stderr: Readable;
-  /** Resolves when the program and all its processes have ended. */
+  /** Resolves once the program and all its child processes have exited. */
   readonly ended: Promise<Ended>;
-  /** Resolves with true when a program that `lingers` has exited with 0, and with false when it has ended in another way. */
+  /**
+   * Resolves to true when a program started with `lingers` exits with status 0, or to false on any other
+   * exit.
+   */
   readonly lingering: Promise<boolean>;
-  /** Ends the processes that a lingering program has left. Unlike `end`, this keeps its exit code. */
+  /**
+   * Terminates the processes that a lingering program left behind. Unlike `end`, this preserves its exit
+   * code.
+   */
   release(): void;
-  /** Ends all processes: with SIGTERM, and with SIGKILL after the grace period. Resolves when they have ended. */
+  /** Sends SIGTERM to all processes, then SIGKILL after the grace period. Resolves once they have exited. */
   end(): Promise<void>;
-  /** Ends all processes at once, with SIGKILL. */
+  /** Kills all processes immediately with SIGKILL. */
   kill(): void;
 }
 
@@ -41,20 +47,24 @@ export interface Program extends Pick<GuardOrder, "lingers" | "temporary"> {
   readonly env: NodeJS.ProcessEnv;
   readonly nice?: number;
   readonly grace_ms: number;
-  /** Whether the program gets input while it runs. */
+  /** Whether to open a pipe to the program's standard input. */
   readonly stdin?: boolean;
 }
 
-/** The guard itself ends a little later than the grace period. */
+/** Extra time for the guard itself to exit after the grace period. */
 const GUARD_MARGIN_MS = 3_000;
-/** In the package `troika`, the file ends in .js. */
+/** The guard's script, which ends in .ts in a source checkout and in .js in the published package. */
 const GUARD = fileURLToPath(import.meta.url.replace(/guarded(?=\.[jt]s$)/, "guard"));
 
-/** An upgrade can delete the Node of a service that has run for months. Its unit names a path that lasts. */
+/**
+ * Returns the path of the Node executable. An upgrade may have deleted the one that a long-running service
+ * started with, so we fall back to `argv0`, the stable path from its systemd unit.
+ */
 const currentNode = (): string => (existsSync(process.execPath) ? process.execPath : process.argv0);
 
 function startGuard(args: readonly string[], { cwd, env, stdin }: Partial<Program>): ChildProcess {
-  // The guard is detached, so that Ctrl-C in a terminal reaches only the launcher, which ends its programs in the right order.
+  // Detach the guard so that Ctrl-C reaches only the launcher, which then stops its programs in the right
+  // order.
   return spawn(currentNode(), ["--no-warnings", GUARD, ...args], {
     cwd,
     env: { ...(GUARD.endsWith(".ts") && { NODE_COMPILE_CACHE: COMPILE_CACHE }), ...env },
@@ -63,11 +73,14 @@ function startGuard(args: readonly string[], { cwd, env, stdin }: Partial<Progra
   });
 }
 
-/** A guard that waits for a program without `stdin`. Node takes about a tenth of a second to start, which this hides. */
+/**
+ * A guard that is started ahead of time to hide Node's startup time of about 100 ms. It can only run a
+ * program that doesn't use `stdin`.
+ */
 export interface SpareGuard {
-  /** Returns the guard, or undefined if it was taken before or has ended. */
+  /** Returns the guard, or undefined if it has already been taken or has exited. */
   take(): ChildProcess | undefined;
-  /** Ends the guard, unless it was taken. */
+  /** Kills the guard, unless it has been taken. */
   discard(): void;
 }
 
@@ -96,7 +109,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     temporary: program.temporary,
   };
   const waiting = order.stdin ? undefined : spare?.take();
-  // An error is ignored: if the guard has just ended, its exit reports that.
+  // Ignore send errors. If the guard has just exited, the `exit` handler reports it.
   waiting?.send({ ...order, cwd: program.cwd, env: program.env } satisfies GuardOrder, () => {});
   const guard = waiting ?? startGuard([JSON.stringify(order)], program);
   const { stdin, stdout, stderr } = guard;
@@ -137,7 +150,7 @@ export function startGuarded(program: Program, spare?: SpareGuard): Guarded {
     ended,
     group: () => group,
     lingering,
-    // An error is ignored: if the guard has just ended, its exit reports that.
+    // Ignore send errors. If the guard has just exited, the `exit` handler reports it.
     release: () => guard.connected && guard.send("release", () => {}),
     kill,
     async end() {

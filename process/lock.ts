@@ -1,6 +1,7 @@
 /**
- * Allows one launcher for each state directory. The lock has the process id and start time of its holder, so that a killed
- * launcher or a reused process id does not block the next start. Other commands find the running cluster through it.
+ * A lock file that allows only one launcher per state directory. It records the holder's PID and start time,
+ * so that we can detect a stale lock even if the PID has been reused. Other commands read it to find the
+ * running cluster.
  */
 import { linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +12,7 @@ export interface Running {
   readonly router_url: string;
   readonly members: readonly { readonly name: string; readonly url: string }[];
   readonly log_directory: string;
-  /** With https, clients must trust this certificate. */
+  /** The certificate that clients must trust, if the cluster uses HTTPS. */
   readonly certificate?: string | undefined;
 }
 
@@ -23,7 +24,7 @@ interface Held extends Running {
 }
 
 export interface Lock {
-  /** True when a launcher that is no longer alive had left its lock. */
+  /** Whether we replaced a stale lock left by a launcher that is no longer running. */
   readonly takenOver: boolean;
   release(): void;
 }
@@ -32,7 +33,10 @@ function lockFile(directory: string): string {
   return join(directory, "lock.json");
 }
 
-/** Only a launcher writes this file. Nearly every command reads it, and loading a schema would double the time of such a command. */
+/**
+ * Reads the lock file with minimal validation, since only a launcher writes it. Nearly every command reads
+ * it, and loading a schema would double the command's running time.
+ */
 function readLock(file: string): Held | undefined {
   try {
     const held = JSON.parse(readFileSync(file, "utf8")) as Held;
@@ -42,13 +46,17 @@ function readLock(file: string): Held | undefined {
   }
 }
 
-/** The cluster that runs on this state directory, if one does. */
+/** Returns the cluster that is running in this state directory, if any. */
 export function runningCluster(directory: string): (Running & { readonly pid: number }) | undefined {
   const held = readLock(lockFile(directory));
   return held !== undefined && lives(held.pid, held.started) ? held : undefined;
 }
 
-/** @throws {Problem} when another launcher holds the directory. */
+/**
+ * Acquires the lock on a state directory, replacing a stale lock if necessary.
+ *
+ * @throws {Problem} If another launcher holds the lock.
+ */
 export function takeLock(directory: string, running: Running): Lock {
   mkdirSync(directory, { recursive: true });
   const file = lockFile(directory);

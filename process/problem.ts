@@ -1,4 +1,4 @@
-/** An expected error of a command. Its message is shown to the user without a stack trace. */
+/** An expected failure in a command. The user sees its message without a stack trace. */
 export class Problem extends Error {
   override readonly name = "Problem";
   readonly exitCode: number;
@@ -10,7 +10,7 @@ export class Problem extends Error {
   }
 }
 
-/** An unknown command or a wrong flag. The usage of the command is shown after the message. */
+/** An unknown command or an invalid flag. The command's usage is printed after the message. */
 export class UsageProblem extends Problem {
   constructor(sentence: string) {
     super(sentence, 2);

@@ -1,9 +1,12 @@
-/** What Linux shows of processes in /proc. On other systems, nothing is found. */
+/** Reads process information from /proc. Outside Linux, these lookups return empty results. */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 
-/** Returns undefined on other systems, and if the process has ended or belongs to another user. */
+/**
+ * Runs a read from /proc. Returns undefined outside Linux, or if the process has exited or belongs to another
+ * user.
+ */
 function onLinux<Value>(read: () => Value): Value | undefined {
   if (process.platform !== "linux") return undefined;
   try {
@@ -24,17 +27,17 @@ export function otherThreadIds(): readonly number[] {
   return (onLinux(() => readdirSync("/proc/self/task")) ?? []).filter((id) => id !== main).map(Number);
 }
 
-/** The arguments or the variables of a process. */
+/** Returns a process's command-line arguments or environment variables. */
 export function listOf(pid: number, file: "cmdline" | "environ"): readonly string[] {
   return onLinux(() => readFileSync(`/proc/${pid}/${file}`, "utf8"))?.split("\0") ?? [];
 }
 
 export interface ProcessStat {
-  /** A process stays as a zombie until its parent reads its exit status. In some containers that never happens. */
+  /** The process has exited, but its parent hasn't reaped it. In some containers, that never happens. */
   readonly zombie: boolean;
-  /** It is running, or is waiting for a core or for the disk. */
+  /** The process is running, or is waiting for a CPU or for disk I/O. */
   readonly busy: boolean;
-  /** It was suspended by a signal. */
+  /** The process was suspended by a signal. */
   readonly suspended: boolean;
   readonly parent: number;
   readonly group: number;
@@ -42,11 +45,11 @@ export interface ProcessStat {
   readonly started: string;
 }
 
-/** See proc_pid_stat(5). */
+/** Parses /proc/PID/stat. See proc_pid_stat(5). */
 export function statOf(pid: number): ProcessStat | undefined {
   const stat = onLinux(() => readFileSync(`/proc/${pid}/stat`, "utf8"));
   if (stat === undefined) return undefined;
-  // The split begins at field 3, because the command name before it may contain spaces and brackets.
+  // Start splitting at field 3, because the command name before it may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const [state, parent, group] = fields;
   return {
@@ -69,15 +72,21 @@ export function lives(pid: number, started: string | undefined): boolean {
   return !stat?.zombie && (started === undefined || stat?.started === started);
 }
 
-/** Process ids have a meaning in their namespace only: processes in several containers can have the same one. */
+/**
+ * Our PID namespace. A PID alone is ambiguous, because processes in different containers can have the same
+ * one.
+ */
 const NAMESPACE = onLinux(() => readlinkSync("/proc/self/ns/pid"))?.replaceAll(/\D/g, "") ?? "0";
-/** Machines that share a disk can have the same namespace. */
+/** A hash of the hostname, because two machines that share a disk may have the same namespace ID. */
 const HOST = createHash("sha256").update(hostname()).digest("hex").slice(0, 8);
 
-/** Names this process, also after its id was given to another one. */
+/** An identifier for this process that stays unique even if its PID is reused. */
 export const THIS_PROCESS = [NAMESPACE, process.pid, statOf(process.pid)?.started ?? "", HOST].join(".");
 
-/** Whether the process with such a name has ended. Undefined if it cannot be seen from here. */
+/**
+ * Checks whether a process has exited, given its `THIS_PROCESS` identifier. Returns undefined if it is on
+ * another host or in another PID namespace.
+ */
 export function hasExited(name: string): boolean | undefined {
   const [namespace, pid, started, host = HOST] = name.split(".");
   return namespace === NAMESPACE && host === HOST ? !lives(Number(pid), started || undefined) : undefined;

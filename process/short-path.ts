@@ -1,14 +1,22 @@
-/** The path of a socket has at most 107 bytes, and programs such as Python make theirs deep in `TMPDIR`. */
+/**
+ * The longest path that we use as is. Unix socket paths are limited to 107 bytes, and programs such as Python
+ * create their sockets in subdirectories of `TMPDIR`.
+ */
 import { lutimes, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 
 const SHORT_BYTES = 40;
-/** A container with a read-only root has only the second. */
+/** Where to create the symlink. In a container with a read-only root, only /dev/shm is writable. */
 const PLACES = ["/tmp", "/dev/shm"];
-/** systemd removes what has not been used in /tmp for ten days. */
+/**
+ * How often to touch the symlink, because systemd deletes anything in /tmp that has been unused for ten days.
+ */
 const TOUCH_MS = 3_600_000;
 
-/** Returns a short path of the directory, which lasts until this process exits. If none can be made, it returns the given one. */
+/**
+ * Returns a short path to the directory, if necessary by creating a symlink that lasts until this process
+ * exits. Falls back to the original path if that fails.
+ */
 export function shortPathOf(directory: string): string {
   for (const place of Buffer.byteLength(directory) > SHORT_BYTES ? PLACES : []) {
     try {
@@ -19,7 +27,7 @@ export function shortPathOf(directory: string): string {
       setInterval(() => lutimes(link, new Date(), new Date(), () => {}), TOUCH_MS).unref();
       return link;
     } catch {
-      // The next place may be writable.
+      // Try the next location.
     }
   }
   return directory;

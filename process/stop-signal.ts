@@ -1,10 +1,13 @@
-/** Stops a launcher or a pool after a signal, or when the npm process that started it has ended. */
+/** Stops a launcher or a pool on a signal, or when the npm process that started it exits. */
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { npmMayHoldSignal, npmWatch } from "./npm-parent.ts";
 
 const PARENT_POLL_MS = 250;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-/** One Ctrl-C or stop can arrive both directly and through npm or select-node.js. */
+/**
+ * Signals within this interval count as one, because a single Ctrl-C or stop request can arrive both directly
+ * and through npm or select-node.js.
+ */
 const SAME_SIGNAL_MS = 1_000;
 const FORWARD_POLL_MS = 100;
 
@@ -24,8 +27,10 @@ export interface StopSignal {
 }
 
 /**
- * @param script the name of an npm script that runs this process
- * @param onHangup if given, SIGHUP calls it and stops nothing
+ * Listens for requests to stop this process, and aborts the returned signal on the first one.
+ *
+ * @param script The name of the npm script that runs this process.
+ * @param onHangup If provided, SIGHUP calls this instead of stopping the process.
  */
 export function listenForStop(
   script: string | undefined,
@@ -38,7 +43,7 @@ export function listenForStop(
   let expects_copy = true;
   function receive(name: NodeJS.Signals): void {
     if (name === "SIGHUP" && onHangup !== undefined) {
-      // npm does not survive it.
+      // SIGHUP kills npm, so stop treating npm's exit as a request to stop.
       clearInterval(watch);
       onHangup();
       return;
@@ -58,7 +63,8 @@ export function listenForStop(
 
   const npmGone = npmWatch(script);
   let was_gone = false;
-  // The second look leaves time for the SIGHUP that has ended npm.
+  // Wait one more poll before stopping. If a SIGHUP killed npm, that gives our own SIGHUP handler time to
+  // run.
   function look(): void {
     if (was_gone) stop();
     was_gone = npmGone?.() === true;

@@ -1,4 +1,7 @@
-/** TOML files with inputs, such as Noir's Prover.toml, as JSON values. No number is rounded, and no error shows a value. */
+/**
+ * Parses TOML input files, such as Noir's Prover.toml, into JSON values. Numbers are never rounded, and
+ * errors never reveal a value.
+ */
 import { parse, TomlError } from "smol-toml";
 import { decodeText } from "../src/api/json-file.ts";
 
@@ -13,14 +16,19 @@ function jsonOf(value: unknown, place: string): unknown {
   );
 }
 
-/** Integers above 2^53 become decimal strings. @throws {SyntaxError} */
+/**
+ * Parses a TOML document. Integers beyond 2^53 become decimal strings.
+ *
+ * @throws {SyntaxError} If the document is invalid, or contains a float or a date.
+ */
 export function parseToml(source: Uint8Array | string): Record<string, unknown> {
   try {
     const text = typeof source === "string" ? source : decodeText(source);
     return jsonOf(parse(text, { integersAsBigInt: true }), "") as Record<string, unknown>;
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    // The library's message goes on with the lines around the error, and its reason for a wrong date can have digits of it.
+    // Avoid leaking private inputs. The library's message quotes the surrounding lines, and its reason for an
+    // invalid date can include digits from the value.
     const [, reason = "invalid value"] = /^Invalid TOML document: ([^\d\n]+)\n/.exec(error.message) ?? [];
     throw new SyntaxError(`line ${error.line}, column ${error.column}: ${reason}`);
   }

@@ -1,6 +1,7 @@
 /**
- * What other hosts reach: on a host of one's own on a socket that the public one does not lead to, and for replicas that move from
- * Cloudflare to hosts in a Worker of its own (`entrance-worker.ts`).
+ * The entry point for requests from other hosts. On a self-hosted machine, it listens on a separate socket
+ * that isn't reachable through the public one. During a migration from Cloudflare, it runs as a separate
+ * Worker (`entrance-worker.ts`).
  */
 
 import { WorkerEntrypoint } from "cloudflare:workers";
@@ -15,7 +16,7 @@ import type { Env } from "./replica/replica.ts";
 import { noteFullDisk } from "./replica/storage/full-disk.ts";
 import { equalDigests } from "./router/compute/digest.ts";
 
-/** A replica never forgets that it has had peers, so it is asked only until then. */
+/** Caches whether the replica has ever had peers. Once true, it stays true, so we can stop asking. */
 let hasHadPeers = false;
 
 async function hasAlwaysBeenAlone(replica: ReplicaStub): Promise<boolean> {
@@ -27,19 +28,23 @@ async function hasAlwaysBeenAlone(replica: ReplicaStub): Promise<boolean> {
   return !hasHadPeers;
 }
 
-/** Says why the replica must not serve the router of a host that has this founding. */
+/**
+ * Checks whether the replica may serve a host whose cluster identity is `founding`, and returns the reason if
+ * not.
+ */
 async function mismatchOf(replica: ReplicaStub, founding: string): Promise<string | undefined> {
-  // This call makes a replica that has not started yet read its founding.
+  // If the replica hasn't started yet, this call makes it load its cluster identity.
   if (hostFounding.id === undefined) await replica.ask("/peer/hello", "{}");
   if (founding !== (hostFounding.id ?? founding))
     return "belongs to a separate cluster with the same ID: see docs/disaster.md#a-second-cluster";
-  // The caller has joined this founding. A replica that knows nothing of that would commit the caller's tasks alone.
+  // The caller has joined this cluster. If our replica still thinks that it is the only member, it would
+  // commit the caller's tasks without a quorum.
   if (founding === hostFounding.id && (await hasAlwaysBeenAlone(replica)))
     return "doesn't know of any other replica, so its storage may be an old copy: see docs/disaster.md";
   return undefined;
 }
 
-/** Passes calls of the routers and replicas on other hosts to a replica here. */
+/** Authenticates calls from routers and replicas on other hosts, and forwards them to a local replica. */
 export class PeerEntrance extends WorkerEntrypoint<Env> {
   override async fetch(request: Request): Promise<Response> {
     const { env } = this;
@@ -63,7 +68,7 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
     };
     const isAsked = pathname.startsWith(`${ASK_PREFIX}/`);
     const founding = request.headers.get(FOUNDING_HEADER);
-    // The replica itself checks the founding in calls of other replicas.
+    // For calls from other replicas (`/peer`), the replica checks the cluster identity itself.
     if (founding !== null && hosts?.own !== undefined && !pathname.startsWith("/peer")) {
       const mismatch = await mismatchOf(replica, founding).catch(failed);
       if (mismatch instanceof Response) return mismatch;
@@ -79,7 +84,7 @@ export class PeerEntrance extends WorkerEntrypoint<Env> {
     }
     if (!isAsked) return replica.fetch(request).catch(failed);
     const path = pathname.slice(ASK_PREFIX.length);
-    // Messages between replicas come by fetch, which tells the replica their sender.
+    // Messages between replicas must go through `fetch`, which tells the replica who sent them.
     if (path.startsWith("/peer")) return new Response(null, { status: 404 });
     const request_id = request.headers.get("x-request-id") ?? undefined;
     return replica.ask(path, await request.text(), request_id).then((text) => new Response(text), failed);

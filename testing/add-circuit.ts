@@ -1,4 +1,7 @@
-/** Registers a circuit from local files. The command does it in a process of its own, so that no GPL code is loaded into the test. */
+/**
+ * Registers a circuit from local files. We run the CLI in a separate process, so that no GPL code is loaded
+ * into the user's tests.
+ */
 import { execFile } from "node:child_process";
 import { resolve } from "node:path";
 import { promisify } from "node:util";
@@ -8,33 +11,39 @@ import type { RegisteredCircuit } from "../src/api/circuits.ts";
 /** The flags of `troika circuits add`. Paths are relative to the current directory. */
 export interface CircuitFiles {
   readonly wasm?: string;
-  /** Instead of `wasm`: the pool runs the witness command of its provers file. */
+  /** Calculate witnesses with the command in the pool's provers file, instead of with `wasm`. */
   readonly "native-witness"?: boolean;
   readonly zkey?: string;
-  /** The default is `NAME.sym` near the other files. */
+  /** The circuit's symbol file. Defaults to a `NAME.sym` near the other files. */
   readonly sym?: string;
   readonly key?: string;
-  /** Instead of `sym`: the public inputs in order of declaration, like `a,b[3]`. */
+  /** The public inputs in declaration order, such as `a,b[3]`. Use this instead of `sym`. */
   readonly public?: string;
   readonly unchecked?: boolean;
   readonly context?: string;
   readonly setup?: string;
-  /** Instead of `wasm` and `zkey`: a verifying key of gnark. */
+  /** A gnark verifying key. Use this instead of `wasm` and `zkey`. */
   readonly gnark?: string;
   readonly outputs?: string;
   readonly "commitment-hash"?: string;
-  /** Instead of `wasm` and `zkey`: a compiled Noir program, with bb's verifier target and a folder with the CRS. */
+  /**
+   * A compiled Noir program. Use this instead of `wasm` and `zkey`. `target` sets bb's verifier target, and
+   * `crs` is the directory that contains the CRS.
+   */
   readonly noir?: string;
   readonly target?: string;
   readonly crs?: string;
   readonly external?: boolean;
-  /** Instead of the fields above: the path of a definition in JSON. */
+  /** The path of a JSON circuit definition. Use this instead of the fields above. */
   readonly definition?: string;
-  /** More files for commands, as paths by name. */
+  /** Additional files for prover commands, as a map from name to path. */
   readonly artifacts?: Readonly<Record<string, string>>;
 }
 
-/** The answer has the verifying key, which grows with the signals. */
+/**
+ * The command's output can be large, because it includes the verifying key, which grows with the number of
+ * signals.
+ */
 const ANSWER_BYTES_MAX = 16 * 2 ** 20;
 
 export async function addCircuit(
@@ -51,7 +60,7 @@ export async function addCircuit(
     ...Object.entries(artifacts).map(([file, path]) => `--artifact=${file}=${resolve(path)}`),
     ...["--", name, ...(definition === undefined ? [] : [`@${definition}`])],
   ];
-  // The command would take paths as relative to `INIT_CWD`, which npm sets.
+  // Clear npm's `INIT_CWD`, or the command would resolve relative paths against it.
   const env = { ...process.env, TROIKA_TOKEN: cluster.token ?? "", TROIKA_TOKEN_FILE: "", INIT_CWD: "" };
   const options = { env, maxBuffer: ANSWER_BYTES_MAX };
   try {

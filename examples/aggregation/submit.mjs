@@ -1,4 +1,7 @@
-/** Submits a tree of range and aggregation tasks with a verification at its end, prints the last id, and exits. */
+/**
+ * Submits a tree of range and aggregation tasks, followed by a verification task. Prints the ID of that last
+ * task, and exits without waiting.
+ */
 import { createClient } from "troika/client";
 
 const { TROIKA_URL: url = "http://localhost:8080", TROIKA_TOKEN: token } = process.env;
@@ -7,7 +10,7 @@ const RANGES = 4;
 const RANGE_LENGTH = 250;
 const FAN_IN = 2;
 
-// An operator does this once.
+// Register the circuits. An operator only needs to do this once.
 for (const name of ["sum-range", "sum-aggregate", "sum-verify"])
   await client.circuits.put(name, { system: "external" });
 

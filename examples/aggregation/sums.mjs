@@ -1,5 +1,8 @@
 #!/usr/bin/env node
-/** Stands in for the three programs of a proof system. Its "proof" is only the claim that the squares of a range have a sum. */
+/**
+ * A toy stand-in for the three programs of a proof system. Its "proof" is just a claim about the sum of the
+ * squares in a range.
+ */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 

@@ -1,4 +1,4 @@
-/** Keeps secrets out of git, because users often name a folder inside their project. */
+/** Keeps secrets out of Git, because users often choose an output directory inside their project. */
 import { appendFileSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -7,7 +7,7 @@ export const GITIGNORE = ".gitignore";
 const bare = (line: string): string => line.trim().replace(/\/$/, "");
 const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
 
-/** Appends the patterns that the file lacks, and returns whether there were any. */
+/** Appends any missing patterns to an ignore file, and returns whether it changed. */
 export function addIgnored(path: string, patterns: readonly string[]): boolean {
   const text = textOf(path);
   const lines = text.split("\n").map(bare);
@@ -19,8 +19,10 @@ export function addIgnored(path: string, patterns: readonly string[]): boolean {
 }
 
 /**
- * Call this before a secret is written into `folder`. An empty folder is ours, and git ignores all of it from now on.
- * @param patterns match what we write. Only they are ignored in any other folder, which may be the user's project itself.
+ * Makes Git ignore the secrets that we are about to write to `folder`. Call it before writing them. If the
+ * directory is empty, we treat it as ours and ignore everything in it.
+ *
+ * @param patterns The files to ignore if the directory isn't empty, since it may be the user's project.
  */
 export function ignoreInGit(folder: string, patterns: readonly string[] = ["*"]): void {
   const path = join(folder, GITIGNORE);

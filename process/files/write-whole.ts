@@ -1,10 +1,16 @@
-/** Writes files so that a full disk or a crash leaves none of them half written, and destroys no earlier version. */
+/**
+ * Writes files atomically, so that a full disk or a crash can't leave one half written or destroy its
+ * previous version.
+ */
 import { chmod, chown, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 
 type Content = string | Uint8Array;
 
-/** A file can be writable although it cannot be replaced: it is mounted into a container, or it or its folder is another user's. */
+/**
+ * Errors after which we fall back to writing in place. A file can be writable but not replaceable if it is
+ * mounted into a container, or if it or its directory belongs to another user.
+ */
 const NOT_REPLACEABLE: readonly unknown[] = ["EACCES", "EBUSY", "EPERM", "EROFS"];
 
 function unlessNotReplaceable(error: NodeJS.ErrnoException): false {
@@ -25,9 +31,11 @@ async function stage(path: string, partial: string, content: Content, mode: numb
 }
 
 /**
- * No file changes until all contents are on the disk, so that a new proof never lies beside old public inputs.
- * @param files the contents by path. A symbolic link stays, and its target is replaced.
- * @param mode applies to files that do not exist yet
+ * Writes all the contents to temporary files before replacing any file, so that a failed write doesn't leave
+ * a new proof next to old public inputs.
+ *
+ * @param files Maps paths to contents. If a path is a symbolic link, its target is replaced.
+ * @param mode The permissions for files that don't exist yet.
  */
 export async function writeWhole(files: ReadonlyMap<string, Content>, mode = 0o666): Promise<void> {
   const writes = await Promise.all(

@@ -1,4 +1,4 @@
-/** Schemas for circuits: those in the code, and those that operators register. */
+/** Schemas for built-in and registered circuits. */
 import * as z from "zod";
 import type { circuitDefinition } from "../proofs/registered/index.ts";
 import type { DEFINITION_RULES } from "../state-machine/versions.ts";
@@ -28,7 +28,7 @@ const builtInCircuit = z.object({
 });
 export type BuiltInCircuit = z.output<typeof builtInCircuit>;
 
-/** The other fields of a definition depend on its proof system. */
+/** Allows additional fields, because the rest of a definition depends on its proof system. */
 const registeredCircuit = z.looseObject({
   source: z.literal("registered"),
   name,
@@ -115,7 +115,10 @@ type Complete<
     readonly artifact: Record<keyof Stored["artifacts"][string], number>;
   },
 > = Table;
-/** A proof system or a field without a row in `DEFINITION_RULES` is a type error here. The state machine cannot import their types. */
+/**
+ * Fails to compile if a proof system or field is missing from `DEFINITION_RULES`. The check lives here
+ * because the state machine can't import these types.
+ */
 export type DefinitionRules = Complete<typeof DEFINITION_RULES>;
 
 export const circuitParameters = z.object({

@@ -86,7 +86,10 @@ export type Appended = z.output<typeof appended>;
 
 const afterSentence = "must be a sequence number, an event ID from a stream, or latest";
 
-/** The `seq` of an event. With system events: the log index and the number of the event in that log entry. */
+/**
+ * A position in the event stream. This is normally an event's `seq`. If system events are included, it is the
+ * log index, followed by the event's number within that log entry.
+ */
 export const eventPosition = z
   .string({ error: afterSentence })
   .regex(/^(\d{1,15}(\.\d{1,9})?|latest)$/, { error: afterSentence });
@@ -133,10 +136,10 @@ export const eventList = z
 export interface EventList {
   readonly events: readonly unknown[];
   readonly count: number;
-  /** With `include=system` or `after=latest`: the `after` for the next request. */
+  /** The value to pass as `after` in the next request. Present with `include=system` or `after=latest`. */
   readonly last?: string;
-  /** The position of each event, with a `limit` of at most 1,000. */
+  /** The position of each event. Present only if the request has a `limit` of at most 1,000. */
   readonly ids?: readonly string[];
-  /** When each event was appended, where `ids` are given. */
+  /** When each event was appended. Present together with `ids`. */
   readonly times?: readonly (string | null)[];
 }

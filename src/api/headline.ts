@@ -1,4 +1,4 @@
-/** One line for an error that may be a whole traceback. */
+/** Summarizes an error, which may be an entire traceback, in one line. */
 
 const LENGTH_MAX = 160;
 
@@ -7,7 +7,10 @@ function cut(line: string, length: number): string {
   return characters.length <= length ? line : `${characters.slice(0, length - 1).join("")}…`;
 }
 
-/** Keeps the first and the last line, because Rust and Node name the cause in the first, and Python in the last. */
+/**
+ * Joins an error's first and last lines, truncated to `length`. Rust and Node print the cause first, and
+ * Python prints it last.
+ */
 export function headline(error: string, length = LENGTH_MAX): string {
   const [first = "", ...rest] = error.trim().split(/\s*[\r\n]\s*/);
   const last = rest.at(-1);

@@ -41,7 +41,7 @@ export const operationSubmission = z.object({
     .union(
       [
         z.number().int().min(0),
-        // The text is stored, and RFC 3339 does not limit the digits of a second. So the length needs a limit.
+        // Limit the length, because we store this text and RFC 3339 allows any number of fractional digits.
         z.iso.datetime({ offset: true, error: timestampSentence }).max(TIMESTAMP_CHARACTERS_MAX),
       ],
       { error: timestampSentence },
@@ -81,7 +81,7 @@ const operationStanding = z.object({
 });
 export type OperationStanding = z.output<typeof operationStanding>;
 
-/** `PUT /api/v1/operations/{id}` */
+/** The response to `PUT /api/v1/operations/{id}`. */
 export const operationAnswer = operationStanding.extend({ request_id: z.string() });
 export type OperationAnswer = z.output<typeof operationAnswer>;
 
@@ -98,7 +98,7 @@ export const operationView = operationStanding.extend({
 } satisfies SchemasOf<Omit<shown.OperationView, keyof OperationStanding>, "time">);
 export type OperationView = z.output<typeof operationView>;
 
-/** `GET /api/v1/operations/{id}` */
+/** The response to `GET /api/v1/operations/{id}`. */
 export const operationFound = operationView.extend({ request_id: z.string() });
 export type OperationFound = z.output<typeof operationFound>;
 

@@ -1,4 +1,4 @@
-/** Schemas for the overview: the replicas, the queue and the workers in one answer. */
+/** Schemas for the overview, which describes the replicas, the queue and the workers in a single response. */
 import * as z from "zod";
 import { time } from "./fields.ts";
 import { taskStatus } from "./tasks.ts";
@@ -77,7 +77,7 @@ const replicaOverview = z
   .describe(
     "For a replica that doesn't respond or isn't participating in the cluster, only `node_id`, `address`, `problem` and `detail` are present.",
   );
-/** `"role" in replica` tells whether the replica has answered. */
+/** One replica's status. Use `"role" in replica` to check whether it responded. */
 export type ReplicaOverview = z.output<typeof replicaOverview>;
 
 const circuitOverview = z.object({

@@ -37,7 +37,10 @@ const labels = countedFirst(LABELS_MAX, "fields", z.record(z.string().min(1).max
 const PROBLEMS_MAX = 16;
 const NOTE_CHARACTERS_MAX = 300;
 
-/** A sentence for people. A longer one is cut, because a refusal would hide it. */
+/**
+ * A human-readable message. We truncate long ones, because rejecting the request would lose the message
+ * entirely.
+ */
 const note = z.string().overwrite((text) => shortened(text, NOTE_CHARACTERS_MAX));
 
 const problem = z.object({ circuit: identifier.optional(), reason: note }).meta({ id: "WorkerProblem" });
@@ -113,7 +116,7 @@ const startAdvice = {
     ),
 };
 
-/** A task that a worker must prove before `expires_at`. The input is secret: only the holder of the lease receives it. */
+/** A task leased to a worker until `expires_at`. Only the lease holder receives the private input. */
 const leaseOffer = z
   .object({
     lease_id: z.string(),
@@ -361,8 +364,8 @@ function errorCodeLike(given: unknown): string {
 }
 
 /**
- * A refused heartbeat, completion or failure can cost hours of proving. So the fields that only describe the work, or ask for more
- * of it, are repaired if they are invalid.
+ * Fixes or drops invalid fields that are only informational or request more work. Rejecting a heartbeat,
+ * completion or failure report over one of these could waste hours of proving.
  */
 export const reportRepairs: Repairs = {
   progress: (given) => (typeof given === "number" ? Math.min(Math.max(given, 0), 1) : undefined),

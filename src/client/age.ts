@@ -1,4 +1,7 @@
-/** The age format, as sealed tasks use it: X25519 keys, armored texts and streams. Its library is loaded when it is first needed. */
+/**
+ * Wraps the parts of age encryption that sealed tasks use: X25519 keys, ASCII armor and streams. The library
+ * is loaded lazily.
+ */
 import { decodeText } from "../api/json-file.ts";
 import type { FileSource } from "./files.ts";
 
@@ -8,7 +11,7 @@ const CHUNK_BYTES = 2 ** 20;
 
 export type Bytes = ReadableStream<Uint8Array>;
 
-/** Secret keys by their recipients, in the order of their file. */
+/** Maps each recipient (public key) to its secret key, in the order in which they appear in the key file. */
 export type Identities = ReadonlyMap<string, string>;
 
 export async function newIdentity(): Promise<{ readonly identity: string; readonly recipient: string }> {
@@ -17,7 +20,7 @@ export async function newIdentity(): Promise<{ readonly identity: string; readon
   return { identity, recipient: await identityToRecipient(identity) };
 }
 
-/** Identities of age that cannot open a sealed task, which is always encrypted to an X25519 key. */
+/** The kinds of age identity that can't decrypt a sealed task, which is always encrypted to an X25519 key. */
 const OTHER_KINDS = [
   [/^AGE-SECRET-KEY-PQ-1/, "a post-quantum key"],
   [/^AGE-PLUGIN-/, "a plugin identity"],
@@ -27,9 +30,12 @@ const X25519_ONLY =
   "Troika supports only X25519 keys. Create one with `troika key`, or with `age-keygen` without -pq";
 
 /**
- * Reads the content of a file of `troika key` or `age-keygen`, or of several that were joined.
- * @param onSkipped is told of each key of another kind, with a text that continues the name of the file
- * @throws {SyntaxError} whose message continues the name of the file, and quotes nothing of it
+ * Parses a key file created by `troika key` or `age-keygen`, or several such files concatenated.
+ *
+ * Messages never quote the contents, and are worded to follow the file's name, as in "has no secret key".
+ *
+ * @param onSkipped Called with a message for each key of an unsupported type.
+ * @throws {SyntaxError} If a line is invalid or there is no X25519 key.
  */
 export async function parseIdentities(
   content: string | Uint8Array,
@@ -58,12 +64,15 @@ export async function parseIdentities(
   return identities;
 }
 
-/** A check costs as much as sealing a task, and most programs have one recipient. */
+/**
+ * The last recipient that passed validation. Validating costs as much as sealing a task, and most programs
+ * use only one recipient.
+ */
 let last_recipient: string | undefined;
 
 /**
- * Whether the text is a recipient with a valid checksum. The errors of the library are dropped, because they would quote a
- * secret key that was given by mistake.
+ * Whether `text` is an age recipient with a valid checksum. We discard the library's errors, because they
+ * would reveal a secret key passed by mistake.
  */
 export async function isRecipient(text: string): Promise<boolean> {
   if (!/^age1[a-z0-9]{58}$/.test(text)) return false;
@@ -100,7 +109,10 @@ export async function encryptStream(plain: Bytes, recipient: string): Promise<By
   return (await encrypterFor(recipient)).encrypt(plain);
 }
 
-/** The stream fails where the file was changed or cut, so the caller must not use its bytes before it has ended. */
+/**
+ * Decrypts a stream. Tampering or truncation is only detected on reaching the affected position, so don't use
+ * the output until the stream has finished.
+ */
 export async function decryptStream(sealed: Bytes, identities: Iterable<string>): Promise<Bytes> {
   return (await decrypterFor(identities)).decrypt(sealed);
 }

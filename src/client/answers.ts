@@ -1,6 +1,7 @@
 /**
- * Tells Troika's answers from those of another server, such as a proxy without a route or a login page. The body decides wherever
- * there is one, because gateways also send `X-Request-ID`, and a user's own `fetch` may return nothing but Troika's bodies.
+ * Distinguishes Troika's responses from those of other servers, such as a misconfigured proxy or a login
+ * page. We go by the body whenever there is one, because gateways also send `X-Request-ID`, and a custom
+ * `fetch` may return Troika's bodies without its headers.
  */
 import type { FieldError } from "../api/problem.ts";
 import { isProblemCode } from "../api/problem-codes.ts";
@@ -13,7 +14,10 @@ export interface Content {
   readonly value: unknown;
 }
 
-/** A field that Troika's answer has, or a test of the answer. The test of a streamed answer gets no content. */
+/**
+ * How to recognize Troika's response: either a field that the body must contain, or a predicate. For a
+ * streamed response, the predicate receives no content.
+ */
 export type Expected = string | Test;
 type Test = (response: Response, content?: Content) => boolean;
 
@@ -27,7 +31,7 @@ function parsed(text: string): Content {
   }
 }
 
-/** Reads and parses a body. Later calls get the same content. */
+/** Reads and parses a response body. The result is cached, so this can be called more than once. */
 export async function contentOf(response: Response): Promise<Content> {
   const content = contents.get(response) ?? parsed(await response.text());
   contents.set(response, content);
@@ -36,7 +40,10 @@ export async function contentOf(response: Response): Promise<Content> {
 
 const ERROR_CHARACTERS_MAX = 2 ** 20;
 
-/** Reads the body of an error. Another server's can have any length. */
+/**
+ * Reads the start of an error response. We limit the size, because another server's response could be
+ * arbitrarily long.
+ */
 export async function startOf(response: Response): Promise<Content> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
@@ -47,7 +54,10 @@ export async function startOf(response: Response): Promise<Content> {
   return parsed(text);
 }
 
-/** Whether a user's own `fetch` has made the response without a server, as in a test. Such a body may be abridged. */
+/**
+ * Whether a custom `fetch` constructed the response without a server, as a test mock would. Its body may omit
+ * fields.
+ */
 const isMadeUp = ({ url, headers }: Response): boolean => !url && !headers.has("date");
 const isStamped = (response: Response): boolean => response.headers.has("x-request-id") || isMadeUp(response);
 
@@ -59,7 +69,12 @@ export function isExpected(expected: Expected, response: Response, content?: Con
 export const NO_CONTENT: Expected = (response, content) =>
   response.status === 204 ? isStamped(response) : isMadeUp(response) && content?.value !== undefined;
 
-/** For a stream, or an answer that has no field of its own. @param type a part of its content type */
+/**
+ * Recognizes a response by its content type. Use this for streams, and for bodies without a distinctive
+ * field.
+ *
+ * @param type A substring of the expected content type.
+ */
 export function ofType(type: string): Test {
   return (response, content) => {
     const given = response.headers.get("content-type") ?? "";
@@ -69,7 +84,7 @@ export function ofType(type: string): Test {
   };
 }
 
-/** The SHA-256 of a downloaded file. */
+/** Extracts a downloaded file's SHA-256 from its ETag. */
 export function hashOf({ headers }: Response): string | undefined {
   return /[0-9a-f]{64}/.exec(headers.get("etag") ?? "")?.[0];
 }
@@ -80,12 +95,15 @@ export const FILE: Expected = (response) =>
 const PROXY_LIMIT =
   "a proxy in front of the cluster limits the size of requests; raise that limit to 100 MB (client_max_body_size in nginx)";
 
-/** Cloudflare answers this, with the status 404, to a Worker that fetches another Worker of its account. */
+/** The body of the 404 that Cloudflare returns when a Worker fetches another Worker in the same account. */
 const WORKER_TO_WORKER = /^error code: 1042\s*$/;
 const USE_A_BINDING =
   "Cloudflare error 1042. From a Worker in the same account, pass a service binding to createClient as `binding`";
 
-/** Says in one line what has answered. A page can repeat the request's headers, and the query of a login page can have a token too. */
+/**
+ * Summarizes an unexpected response in one line. We redact the token and drop a redirect's query string,
+ * because a page may echo the request's headers, and a login URL may contain a token too.
+ */
 function described({ status, headers, type }: Response, text: string, token: string | undefined): string {
   if (status === 413) return PROXY_LIMIT;
   if (WORKER_TO_WORKER.test(text)) return USE_A_BINDING;
@@ -103,7 +121,10 @@ function described({ status, headers, type }: Response, text: string, token: str
   );
 }
 
-/** The error for a response that is no success: Troika's problem, or `unexpected-answer`. */
+/**
+ * Converts an unsuccessful response into an error with Troika's code, or `unexpected-answer` if it didn't
+ * come from Troika.
+ */
 export function errorFrom(
   url: string,
   response: Response,
@@ -112,7 +133,8 @@ export function errorFrom(
 ): ClientError {
   const { status } = response;
   const body: Readonly<Record<string, unknown>> = Object(value);
-  // Cloudflare's error pages ask for a minute or two with 502 and 504, although the next request usually succeeds.
+  // Ignore Retry-After for other statuses. Cloudflare's 502 and 504 pages ask for a minute or two, even
+  // though the next request usually succeeds.
   const retry_after_ms =
     status === 429 || status === 503 ? retryAfterMs(response.headers.get("retry-after")) : undefined;
   const is_problem =
@@ -124,7 +146,7 @@ export function errorFrom(
       code: "unexpected-answer",
       status,
       message: `${url} returned HTTP ${status}, but not from Troika (check the address and any proxy): ${described(response, text, token)}`,
-      // Some proxies answer 404 while they have no host.
+      // Some proxies return 404 while they have no backend available.
       retryable: (status === 404 || isTransientStatus(status)) && !WORKER_TO_WORKER.test(text),
       retry_after_ms,
     });

@@ -3,7 +3,10 @@ import type { BatchSubmitted } from "../api/tasks.ts";
 import { encodeBody } from "./encode.ts";
 
 const ITEMS_MAX = 500;
-/** The limit of the body, less `{"items":[]}`. Each item counts with a comma, which the last one lacks. */
+/**
+ * The body size limit, minus the 12 bytes of `{"items":[]}`. We count a comma after every item, so add back
+ * one byte for the last.
+ */
 const BYTES_MAX = 5 * 2 ** 20 - 11;
 
 function partsOf<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
@@ -22,7 +25,10 @@ function partsOf<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
   return parts;
 }
 
-/** If a request fails, the tasks of the earlier ones exist, and a repeat of the batch gets their ids. */
+/**
+ * Submits a batch in as many requests as necessary, and merges the responses. If a request fails, the tasks
+ * from earlier requests still exist, and resubmitting the batch returns their IDs.
+ */
 export async function inParts<Item>(
   items: readonly Item[],
   key: string = crypto.randomUUID(),

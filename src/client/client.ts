@@ -1,4 +1,7 @@
-/** The interface of the client. Methods throw only `ClientError`, or the reason of the caller's abort signal. */
+/**
+ * The client's public interface. Methods only throw a `ClientError`, or the abort reason of the caller's
+ * signal.
+ */
 
 import type { CircuitAnswer, CircuitDefinition, CircuitList, CircuitPaused } from "../api/circuits.ts";
 import type {
@@ -69,7 +72,7 @@ export type { ClientOptions } from "./channel.ts";
 
 export interface CallOptions {
   readonly signal?: AbortSignal;
-  /** How long this call is repeated before it throws. With 0, it tries every address once. */
+  /** How long to keep retrying after the first failure. Set it to 0 to try each address only once. */
   readonly retry_for_ms?: number;
 }
 
@@ -78,7 +81,10 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface WriteOptions extends CallOptions {
-  /** The key is random by default, so that automatic repeats create nothing twice. */
+  /**
+   * Lets the cluster recognize a retry of this request. Defaults to a random key, so that automatic retries
+   * never create duplicates.
+   */
   readonly idempotency_key?: string;
 }
 
@@ -88,15 +94,15 @@ export interface TaskFilter extends ReadOptions {
   readonly circuit?: string;
   readonly worker_id?: string;
   readonly tag?: string;
-  /** The exact name. If the cluster is too old for this filter, the call throws `version-unknown`. */
+  /** The task's exact name. Throws `version-unknown` if the cluster is too old to support this filter. */
   readonly name?: string;
-  /** A part of the id, or a short id like `019b5f3a…c41d`. */
+  /** Part of a task ID, or an abbreviated ID such as `019b5f3a…c41d`. */
   readonly id?: string;
-  /** Only waiting tasks whose needs no worker meets. */
+  /** Only waiting tasks that require labels or capabilities that no worker has. */
   readonly unmatched?: true;
-  /** Only tasks that a worker has or had. */
+  /** Only tasks that have been assigned to a worker at least once. */
   readonly attempted?: true;
-  /** An RFC 3339 time. */
+  /** Only tasks created before this RFC 3339 timestamp. */
   readonly created_before?: string;
   readonly created_after?: string;
   readonly limit?: number;
@@ -111,72 +117,97 @@ export interface TaskCalls {
     body: TaskRequest<Explicit<Input>> | LooseRequest<Body>,
     options?: WriteOptions,
   ): Promise<Submission>;
-  /** With `wait`, returns when the task ends, or after that number of seconds. */
+  /** Returns a task. Set `wait` to wait up to that many seconds for it to finish. */
   get(task_id: string, options?: ReadOptions & { readonly wait?: number }): Promise<TaskAnswer>;
-  /** The type parameter is the type of a completed task's proof, such as `Groth16Proof`. */
+  /**
+   * Returns a task, with its proof typed as `Proof` (for example, `Groth16Proof`). Set `wait` to wait up to
+   * that many seconds for it to finish.
+   */
   get<Proof>(
     task_id: string,
     options?: ReadOptions & { readonly wait?: number },
   ): Promise<WithProof<TaskAnswer, Proof>>;
-  /** Returns one page, which can be empty although it has a `next_cursor`. */
+  /** Returns one page of matching tasks. A page may be empty and still have a `next_cursor`. */
   list(filter?: TaskFilter): Promise<List<TaskView>>;
-  /** Yields the tasks of all pages, the newest first. `limit` is the size of a page. */
+  /** Iterates over all matching tasks, newest first. `limit` sets the page size. */
   listAll(filter?: TaskFilter): AsyncGenerator<TaskView, void>;
   attempts(task_id: string, options?: ReadOptions): Promise<List<AttemptView>>;
-  /** All parents of a task and a page of its children, with their statuses. */
+  /** Returns all of a task's parents and one page of its children, with their statuses. */
   relatives(
     task_id: string,
     options?: ReadOptions & { readonly limit?: number; readonly cursor?: string },
   ): Promise<Relatives>;
-  /** The tasks that are connected with a task through `after`, and the first cause of a failure. */
+  /** Returns the tasks connected to this one through `after`, and the root cause of any failure. */
   pipeline(task_id: string, options?: ReadOptions): Promise<Pipeline>;
-  /** A worker that has the task is told with its next heartbeat. */
+  /** Cancels a task. If a worker is running it, the worker is notified on its next heartbeat. */
   cancel(task_id: string, options?: CallOptions): Promise<TaskChanged>;
-  /** Puts a failed, cancelled or expired task into the queue again. A scheduled task becomes due at once. */
+  /** Requeues a failed, canceled or expired task. For a scheduled task, skips the remaining delay. */
   retry(task_id: string, options?: CallOptions): Promise<TaskChanged>;
-  /** Removes an ended task with its input and proof. */
+  /** Deletes a finished task, including its input and proof. */
   delete(task_id: string, options?: CallOptions): Promise<void>;
-  /** Submits tasks for any circuits, in as many requests as they need. Each item has its own result. */
+  /**
+   * Submits multiple tasks, which may use different circuits. Large batches are split into several requests.
+   * Each item is accepted or rejected individually.
+   */
   batch<Input = unknown>(
     items: readonly BatchTask<Explicit<Input>>[],
     options?: WriteOptions,
   ): Promise<BatchSubmitted>;
-  /** Cancels, retries or deletes all tasks that match a filter, up to 10,000. `remaining` is the number of further matches. */
+  /**
+   * Cancels, retries or deletes up to 10,000 tasks that match a filter. In the result, `remaining` counts the
+   * matches beyond that limit.
+   */
   bulk(request: BulkRequest, options?: CallOptions): Promise<BulkDone>;
-  /** The proof in the format of snarkjs, or another file that snarkjs needs to verify it. */
+  /**
+   * Returns a task's proof in snarkjs format. Use `file` to get a related file instead, such as the public
+   * inputs or the verifying key.
+   */
   proof(
     task_id: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
   ): Promise<unknown>;
-  /** The type parameter is the type of the file's content, such as `Groth16Proof`. */
+  /**
+   * Returns a task's proof, or the file selected by `file`, typed as `Content` (for example, `Groth16Proof`).
+   */
   proof<Content>(
     task_id: string,
     options?: ReadOptions & { readonly file?: (typeof proofFiles)[number] },
   ): Promise<Content>;
   /**
-   * The arguments of the circuit's verifier contract, as ethers and viem take them. The circuit needs a key on BN254.
-   * `Arguments` is not checked: it lets the result fit the types of a contract's ABI.
+   * Returns the arguments for the circuit's verifier contract, ready to pass to ethers or viem. The circuit's
+   * key must use BN254.
+   *
+   * Use `Arguments` to match the types of your contract's ABI. It isn't checked at runtime.
    */
   calldata<Arguments extends readonly unknown[] = readonly ContractArgument[]>(
     task_id: string,
     options?: ReadOptions,
   ): Promise<Arguments>;
-  /** Waits until the task ends, or for `timeout_ms` (60 s by default), and returns the task. */
+  /**
+   * Waits for a task to finish, and returns it. After `timeout_ms` (60 seconds by default), returns the
+   * unfinished task, so check its `status`.
+   */
   wait(task_id: string, options?: ReadOptions & { readonly timeout_ms?: number }): Promise<TaskAnswer>;
-  /** The type parameter is the type of a completed task's proof, such as `Groth16Proof`. */
+  /**
+   * Waits for a task to finish, and returns it with its proof typed as `Proof` (for example, `Groth16Proof`).
+   * After `timeout_ms` (60 seconds by default), returns the unfinished task, so check its `status`.
+   */
   wait<Proof>(
     task_id: string,
     options?: ReadOptions & { readonly timeout_ms?: number },
   ): Promise<WithProof<TaskAnswer, Proof>>;
   /**
-   * Yields each task once, when it has ended, and returns after the last one. It uses at most four connections for any number
-   * of tasks. The ids may come from a generator that is still submitting.
+   * Waits for multiple tasks, and yields each one as it finishes. Uses at most four connections, regardless
+   * of the number of tasks. The IDs can come from a generator that is still submitting tasks.
    */
   waitMany(
     task_ids: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
   ): AsyncGenerator<EndedTask, void>;
-  /** The type parameter is the type of a completed task's proof, such as `Groth16Proof`. */
+  /**
+   * Waits for multiple tasks, and yields each one as it finishes, with its proof typed as `Proof` (for
+   * example, `Groth16Proof`).
+   */
   waitMany<Proof>(
     task_ids: Iterable<string> | AsyncIterable<string>,
     options?: ReadOptions,
@@ -194,12 +225,15 @@ export interface WorkerFilter extends ReadOptions {
 
 export interface WorkerCalls {
   register(worker: Registration, options?: CallOptions): Promise<WithLeases<Registered>>;
-  /** Returns an empty list if there was no task within `wait` seconds. */
+  /** Leases tasks for a worker. Returns an empty list if none becomes available within `wait` seconds. */
   pull(worker_id: string, pull: PullRequest, options?: CallOptions): Promise<readonly Lease[]>;
   /** Opens a socket on which the leader announces new tasks, until `signal` is aborted. */
   hints(worker_id: string, boot_id: string, signal: AbortSignal): WorkHints;
   heartbeat(worker_id: string, beat: HeartbeatRequest, options?: CallOptions): Promise<HeartbeatAnswer>;
-  /** Errors with the codes lease-unknown, lease-superseded, proof-mismatch and proof-invalid are final. */
+  /**
+   * Delivers the proof for a lease. Don't retry if it fails with `lease-unknown`, `lease-superseded`,
+   * `proof-mismatch` or `proof-invalid`.
+   */
   complete(
     lease_id: string,
     completion: CompletionRequest,
@@ -218,39 +252,44 @@ export interface WorkerCalls {
 }
 
 export interface EventsOptions extends ReadOptions {
-  /** Return only later events: a `seq`, the id of an event, or `latest`. By default, begin with the oldest stored event. */
+  /**
+   * Start after this position, which is a `seq`, an event ID or `latest`. By default, starts with the oldest
+   * stored event.
+   */
   readonly after?: number | string;
-  /** Include events about the system. */
+  /** Include system events, which the cluster generates itself. */
   readonly include?: "system";
 }
 
-/** An event about the system, as `{System: {name: body}}`. */
+/** An event generated by the cluster, in the form `{System: {name: body}}`. */
 export interface SystemEvent {
   readonly System: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
 }
 
 export interface StreamedEvent {
-  /** The `after` to continue from. Absent for events that are not stored. */
+  /** Pass this as `after` to resume the stream. Omitted for events that aren't stored. */
   readonly id?: string;
-  /** Numbers above 2^53 are exact only in `text`. */
+  /** The parsed event. Numbers beyond 2^53 may lose precision, so use `text` if you need them. */
   readonly event: CriticalEvent | EphemeralEvent | SystemEvent;
-  /** The event as it was submitted. */
+  /** The event's JSON text, as it was submitted. */
   readonly text: string;
 }
 
 export interface EventCalls {
   append(event: CriticalEvent | EphemeralEvent, options?: WriteOptions): Promise<Appended>;
-  /** With `wait`, returns when there is an event, or after that number of seconds. */
+  /** Lists stored events. If there are none yet, waits up to `wait` seconds for one. */
   list(options?: EventsOptions & { readonly limit?: number; readonly wait?: number }): Promise<EventList>;
   /**
-   * Yields all stored events and then new ones, without an end. Resumes the stream if the connection breaks, so that each
-   * event arrives once and in order. Throws `events-compacted` if some of the events are no longer stored, and other errors if
-   * it cannot reconnect within `retry_for_ms`.
+   * Yields the stored events, and then follows new ones indefinitely. If the connection drops, the stream
+   * resumes automatically, so each event arrives once and in order.
+   *
+   * Throws `events-compacted` if some of the requested events are no longer stored. Also throws if it can't
+   * reconnect within `retry_for_ms`.
    */
   stream(options?: EventsOptions): AsyncGenerator<StreamedEvent, never>;
 }
 
-/** The argument of an operation handler. */
+/** A committed operation, as passed to a handler. */
 export interface CommittedOperation {
   readonly operation_id: string;
   readonly type: string;
@@ -262,15 +301,16 @@ export interface CommittedOperation {
 
 export interface OperationFilter extends ReadOptions {
   readonly state?: OperationState;
-  /** A log index. */
+  /** Only operations after this log index. */
   readonly after?: number;
   readonly limit?: number;
 }
 
 export interface OperationCalls {
   /**
-   * Repeats the request until the operation is COMMITTED, or returns its current state after `retry_for_ms`. With `wait`,
-   * returns the state after that number of seconds. Throws `operation-failed` if this attempt was refused.
+   * Submits an operation, and retries until it is `COMMITTED` or `retry_for_ms` has passed. If you set
+   * `wait`, it waits at most that many seconds instead. Returns the operation's current state, or throws
+   * `operation-failed` if this attempt was rejected.
    */
   put(
     operation_id: string,
@@ -279,7 +319,7 @@ export interface OperationCalls {
   ): Promise<OperationAnswer>;
   get(operation_id: string, options?: ReadOptions): Promise<OperationFound>;
   list(filter?: OperationFilter): Promise<List<OperationView>>;
-  /** All operations, in log order. */
+  /** Iterates over all stored operations in log order. */
   export(options?: ReadOptions): AsyncGenerator<OperationView, void>;
   /**
    * Yields all operations that were committed after log index `after`, and then new ones, each once and in log order. To
@@ -287,7 +327,9 @@ export interface OperationCalls {
    * after a crash.
    */
   committed(options: CallOptions & { readonly after: number }): AsyncGenerator<CommittedOperation, never>;
-  /** Calls `handler` for each of these operations, one at a time. Rejects if the handler throws. */
+  /**
+   * Calls `handler` for each operation that `committed` yields, one at a time. Rejects if the handler throws.
+   */
   handle(
     handler: (operation: CommittedOperation) => Promise<void>,
     options: CallOptions & { readonly after: number },
@@ -306,45 +348,63 @@ export interface CircuitCalls {
   ): Promise<CircuitList>;
   /** Returns a circuit with its verifying key. */
   get(circuit: string, options?: CircuitReadOptions): Promise<CircuitAnswer>;
-  /** Registers a circuit. Needs a token with the role operator. */
+  /** Registers a circuit. Requires the operator role. */
   put(circuit: string, definition: CircuitDefinition, options?: CallOptions): Promise<CircuitAnswer>;
-  /** The circuit takes no new tasks, until `put` registers the same definition again. */
+  /** Stops accepting new tasks for a circuit. To undo this, register the same definition again with `put`. */
   retire(circuit: string, options?: CallOptions): Promise<void>;
-  /** Tasks of a paused circuit are accepted, but not handed out until `resume`. Both calls need a token with the role operator. */
+  /**
+   * Pauses a circuit. Its tasks are still accepted, but aren't assigned to workers until you call `resume`.
+   * Both methods require the operator role.
+   */
   pause(circuit: string, options?: CallOptions): Promise<CircuitPaused>;
   resume(circuit: string, options?: CallOptions): Promise<CircuitPaused>;
   verify(check: ProofCheck, options?: CallOptions): Promise<Verified>;
 }
 
-/** Members of the cluster. Changes need a token with the role operator. */
+/** Cluster membership and administration. Changes require the operator role. */
 export interface ClusterCalls {
   get(options?: CallOptions): Promise<ClusterView>;
   /** Adds a learner. It receives the log but does not vote until it is promoted. */
   add(member: MemberAddition, options?: CallOptions): Promise<MemberChanged>;
   promote(node_id: string, options?: CallOptions): Promise<MemberChanged>;
-  /** Throws `removal-unsafe` if the remaining replicas could not continue without this one. */
+  /** Removes a replica. Throws `removal-unsafe` if the cluster couldn't keep working without it. */
   remove(node_id: string, options?: CallOptions): Promise<MemberChanged>;
   transferLeadership(to?: string, options?: CallOptions): Promise<LeaderTransferred>;
-  /** Starts the newest rules after an upgrade. The cluster can then no longer go back to an older release. */
+  /**
+   * Finalizes an upgrade by enabling the newest state machine version. After this, you can't roll back to an
+   * older release.
+   */
   finalize(options?: CallOptions): Promise<UpgradeFinalized>;
-  /** Every replica writes a checkpoint. */
+  /** Asks every replica to write a checkpoint. */
   checkpoint(options?: CallOptions): Promise<CheckpointsTaken>;
-  /** The lines of an export, without line ends. They have secret inputs. Throws if the export is cut off. */
+  /**
+   * Exports the cluster's data, including private inputs. Yields each line without its newline, and throws if
+   * the export is truncated.
+   */
   export(options?: ReadOptions): AsyncGenerator<string, void>;
-  /** Imports the lines of an export, or its whole text, into an empty cluster. After a failure, the same call continues it. */
+  /**
+   * Imports an export into an empty cluster, from either its lines or a single string. If it fails, call it
+   * again to resume.
+   */
   import(lines: string | Iterable<string> | AsyncIterable<string>, options?: CallOptions): Promise<Imported>;
 }
 
-/** These calls need an operator's token. */
+/** Token management. All methods require the operator role. */
 export interface TokenCalls {
-  /** One item for each valid secret. */
+  /** Lists the tokens, with one item for each valid secret. */
   list(options?: CallOptions): Promise<TokensListed>;
-  /** Creates a token, or rotates it if `overlap_ms` is set. The caller makes the secret, and sends only its SHA-256. */
+  /**
+   * Creates a token, or rotates it if `overlap_ms` is set. Generate the secret yourself, and pass only its
+   * SHA-256.
+   */
   put(name: string, token: TokenRequest, options?: CallOptions): Promise<TokenPut>;
   revoke(name: string, options?: CallOptions): Promise<TokenRevoked>;
 }
 
-/** To use the routes of a single replica, create the client with an address that ends in `/replicas/coordinator-2`. */
+/**
+ * A client for Troika's HTTP API. To address a single replica, create the client with a URL that ends in, for
+ * example, `/replicas/coordinator-2`.
+ */
 export interface Client {
   readonly tasks: TaskCalls;
   readonly files: FileCalls;
@@ -355,22 +415,31 @@ export interface Client {
   readonly cluster: ClusterCalls;
   readonly tokens: TokenCalls;
   service(options?: CallOptions): Promise<Service>;
-  /** Replicas, queue and workers in one answer. It wakes no idle cluster, and needs neither a leader nor a majority. */
+  /**
+   * Returns a summary of the replicas, the queue and the workers. It works without a leader or a quorum, and
+   * doesn't wake an idle cluster.
+   */
   overview(options?: CallOptions): Promise<Overview>;
-  /** Numbers of tasks and their times, by minute for the last 24 hours or by hour for the last 30 days. */
+  /** Returns task counts and durations, per minute for the last 24 hours or per hour for the last 30 days. */
   history(
     options?: ReadOptions & { readonly step?: History["step"]; readonly from?: string },
   ): Promise<History>;
-  /** What the token may do. */
+  /** Returns the current token's name and permissions. */
   session(options?: CallOptions): Promise<Session>;
-  /** The health of the cluster or of one replica, also if it is `unhealthy`. Throws if the replica is stopped. */
+  /**
+   * Returns the health report of the cluster or one replica, even if its status is `unhealthy`. Throws if the
+   * replica is stopped.
+   */
   health(replica?: string, options?: CallOptions): Promise<Health>;
   status(replica?: string, options?: CallOptions): Promise<Status>;
   /** Whether the cluster accepts writes. */
   ready(options?: CallOptions): Promise<boolean>;
-  /** Returns the metrics in the text format of Prometheus. */
+  /** Returns metrics in the Prometheus text format. */
   metrics(replica?: string, options?: CallOptions): Promise<string>;
-  /** `delay_ms` and `drop_rate` are for `degrade`. */
+  /**
+   * Injects or clears a fault on a replica, which requires `FAULTS=on`. `delay_ms` and `drop_rate` apply only
+   * to `degrade`.
+   */
   fault(
     replica: string,
     action: FaultAction,

@@ -32,17 +32,19 @@ import { submitting } from "./submitting.ts";
 import { waitForTask, waitForTasks } from "./task-waits.ts";
 import { logWarning } from "./warnings.ts";
 
-/** A removal takes long, because the member finishes its pending requests first. */
+/** Extra timeout for removing a replica, which finishes its pending requests first. */
 const REMOVAL_MS = 40_000;
-/** For 10,000 tasks, the server takes up to this much longer than for other requests. */
+/** Extra timeout for a bulk action, which can affect 10,000 tasks. */
 const BULK_MS = 20_000;
 
-/** The 503 of an unhealthy cluster has a health report. The 503 of a stopped replica is a problem. */
+/**
+ * Whether a 503 contains an unhealthy cluster's health report, as opposed to an error from a stopped replica.
+ */
 function isHealth(response: Response): boolean {
   return response.status === 503 && response.headers.get("content-type")?.includes("problem") !== true;
 }
 
-/** If no replica answers, the report has only a status and a reason. */
+/** Recognizes a health report. If no replica responded, the report contains only a status and a reason. */
 const HEALTH: Expected = (response, content) =>
   isExpected("raft", response, content) || (!response.ok && isExpected("reason", response, content));
 const CALLDATA: Expected = (_, content) => parseCalldata(content?.text ?? "") !== undefined;
@@ -71,7 +73,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     return json(await channel({ method: "GET", path, expects, signal, retry_for_ms, ...more }));
   }
 
-  /** A GET whose route takes the option `consistency`. */
+  /** Sends a GET request to a route that accepts the `consistency` option. */
   function read<Body>(
     path: string,
     expects: Expected,
@@ -100,7 +102,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
     return json(await post(...request));
   }
 
-  /** A POST that creates something. Only the idempotency key makes it safe to repeat. */
+  /** Sends a POST request that creates a resource, with an idempotency key that makes it safe to retry. */
   async function create<Body>(
     path: string,
     body: unknown,
@@ -122,7 +124,8 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       {},
       { signal, retry_for_ms },
     );
-    // An older router ignores the name, and the caller might delete the tasks of the page.
+    // Older routers ignore the name filter. Don't return unrelated tasks, because the caller might delete
+    // them.
     if (filter.name === undefined || page.items.every(({ name }) => name === String(filter.name)))
       return page;
     const message = "filtering tasks by name requires Troika 0.6.0 or later on the cluster";
@@ -170,7 +173,7 @@ export function createClientWith(options: ClientOptions, fallback: Fallback | un
       get: getTask as TaskCalls["get"],
       list: listTasks,
       async *listAll(filter = {}) {
-        // A name that is missing by mistake must not select every task.
+        // An accidentally undefined name must not select every task.
         if ("name" in filter && filter.name === undefined)
           throw notSent("the name filter is undefined; omit it to list tasks with any name");
         for await (const { items } of pagesOf((from) => listTasks({ ...filter, ...from }))) yield* items;

@@ -1,4 +1,7 @@
-/** A stream of events that reconnects by itself and continues after the last received event, at any replica. */
+/**
+ * An event stream that reconnects automatically, to any replica, and resumes after the last event it
+ * received.
+ */
 import { HEARTBEAT_HEADER } from "../api/constants.ts";
 import { ofType } from "./answers.ts";
 import { backoff } from "./backoff.ts";
@@ -7,9 +10,9 @@ import type { EventsOptions, StreamedEvent } from "./client.ts";
 import { bodyOf, query } from "./paths.ts";
 import { type ServerSentEvent, serverSentEvents } from "./server-sent-events.ts";
 
-/** Older clusters do not say how often they send a heartbeat. */
+/** The heartbeat interval to assume for older clusters, which don't report theirs. */
 const OLDER_HEARTBEAT_MS = 15_000;
-/** After this many intervals without data, the connection counts as lost. */
+/** We consider the connection dead after this many heartbeat intervals without data. */
 const IDLE_HEARTBEATS = 2.5;
 
 export async function* followEvents(
@@ -36,7 +39,7 @@ export async function* followEvents(
     repeat_until = undefined;
     for await (const { id, event, data } of untilCut(response, signal)) {
       after = id ?? after;
-      // The cluster runs but has no leader. A stream waits for one, unless the caller has limited the repeats.
+      // The cluster is up but has no leader. Wait for one indefinitely, unless the caller set `retry_for_ms`.
       if (event === "end" && data?.includes('"no-leader"') && retry_for_ms === undefined)
         repeat_until = Number.POSITIVE_INFINITY;
       if (data === undefined || event === "end") continue;
@@ -47,7 +50,7 @@ export async function* followEvents(
   }
 }
 
-/** Ends without an error if the connection breaks. */
+/** Yields the response's events, and returns normally if the connection drops. */
 async function* untilCut(
   response: Response,
   signal: AbortSignal | undefined,

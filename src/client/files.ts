@@ -1,4 +1,4 @@
-/** Uploads and downloads that continue where they broke off, with a few parts in memory at a time. */
+/** Resumable uploads and downloads that keep only a few parts of a file in memory. */
 
 import { FILE_BYTES_MAX } from "../api/constants.ts";
 import type { FileCheck, FileUpload, ListedFile, StoredFile } from "../api/files.ts";
@@ -28,17 +28,20 @@ export type { FileSource };
 
 export interface FileProgress {
   readonly phase: "encrypting" | "hashing" | "uploading" | "checking" | "downloading";
-  /** Bytes of this phase so far, including those of an earlier try. */
+  /** Bytes processed in this phase so far, including those from an earlier attempt. */
   readonly done: number;
   readonly total: number;
 }
 
 export interface TransferOptions {
   readonly signal?: AbortSignal | undefined;
-  /** How long a transfer may fail without progress. The default is the client's, if it has one, or two minutes. */
+  /**
+   * How long to keep retrying while the transfer makes no progress. Defaults to the client's `retry_for_ms`,
+   * or to two minutes if that isn't set.
+   */
   readonly retry_for_ms?: number | undefined;
   readonly onProgress?: ((progress: FileProgress) => void) | undefined;
-  /** Called with the reason whenever a request has failed and will be repeated. */
+  /** Called with the error message whenever a failed request is about to be retried. */
   readonly onTrouble?: ((reason: string) => void) | undefined;
 }
 
@@ -46,11 +49,14 @@ export interface UploadOptions extends TransferOptions {
   readonly sha256?: string;
   readonly idempotency_key?: string;
   /**
-   * If the request that names the file is refused for good, this process releases its hold. A file that nothing else keeps then
-   * stays this long, for a corrected request. The default is ten minutes.
+   * How long the cluster keeps an otherwise unused file if the request that refers to it is permanently
+   * rejected, so that a corrected request can reuse it. Defaults to ten minutes.
    */
   readonly keep_ms?: number;
-  /** With false, the parts of an upload that fails are deleted. By default, they stay for a day. */
+  /**
+   * Set to false to delete the uploaded parts if the upload fails. By default, they are kept for a day so
+   * that you can resume.
+   */
   readonly resumable?: boolean;
 }
 
@@ -58,29 +64,38 @@ type Repeated = Pick<TransferOptions, "signal" | "retry_for_ms">;
 
 export interface FileCalls {
   /**
-   * Sends the parts that the cluster lacks. A text is the path of a file, in Node. The cluster holds the file until a task names
-   * it, so call this once for each task: if the cluster has the bytes, it is one request. `sha256` saves computing the hash.
-   * Calls with the same `idempotency_key` hold the file only once.
+   * Uploads a file, skipping any parts that the cluster already has. A string is treated as a path (Node
+   * only).
+   *
+   * Each upload places a hold on the file, which keeps it stored until a task uses it. So call this once per
+   * task, even for the same file; if the cluster already has the contents, it only costs one request. Calls
+   * with the same `idempotency_key` share one hold. Pass `sha256` to skip hashing.
    */
   upload(
     source: string | Uint8Array | ArrayBuffer | FileSource,
     options?: UploadOptions,
   ): Promise<StoredFile>;
   /**
-   * Saves a file, in Node. `path` appears only once the hash is right. After a failure, the same call continues. A symbolic link
-   * stays, and a pipe or a device gets the bytes.
+   * Downloads a file to `path` (Node only). Nothing is written there until the hash has been verified. If the
+   * download fails, call this again to resume it. `path` can also be a symbolic link, a pipe or a device.
    */
   download(file_id: string, path: string, options?: TransferOptions): Promise<StoredFile>;
-  /** Reads a whole file into memory, and checks its hash. */
+  /** Downloads an entire file into memory, and verifies its hash. */
   bytes(file_id: string, options?: TransferOptions): Promise<Uint8Array>;
-  /** The bytes from `offset` on, across broken connections. Does not check the hash. */
+  /** Streams a file starting at `offset`, and resumes if the connection drops. Doesn't verify the hash. */
   read(
     file_id: string,
     options?: TransferOptions & { readonly offset?: number },
   ): AsyncGenerator<Uint8Array, StoredFile>;
-  /** The result of a task in `after` of a lease: a file of the store, or a proof with its public values. */
+  /**
+   * Returns the result of a parent task listed in a lease's `after`. It is either a stored file, or a proof
+   * with its public values.
+   */
   result(task_id: string, options?: Repeated): Promise<TaskResult>;
-  /** One page of the token's files; for an operator, of all. A page can be empty although it has a `next_cursor`. */
+  /**
+   * Returns one page of this token's files, or of all files for an operator. A page may be empty and still
+   * have a `next_cursor`.
+   */
   list(
     options?: Repeated & {
       readonly limit?: number;
@@ -88,22 +103,31 @@ export interface FileCalls {
       readonly consistency?: "linearizable" | "stale";
     },
   ): Promise<List<ListedFile>>;
-  /** Ends all holds of a file and deletes it. Throws `file-in-use`. */
+  /** Deletes a file, releasing all its holds. Throws `file-in-use` if a task or circuit still uses it. */
   delete(file_id: string, options?: Repeated): Promise<void>;
-  /** Ends the hold of one upload that no task will name. A file that nothing else keeps is deleted after `keep_ms`, or at once. */
+  /**
+   * Releases the hold from one `upload` call whose file you won't use after all. If nothing else needs the
+   * file, it is deleted after `keep_ms`, or immediately by default.
+   */
   release(file_id: string, options?: Repeated & { readonly keep_ms?: number }): Promise<void>;
 }
 
 const RETRY_FOR_MS = 120_000;
 const KEEP_MS = 10 * 60_000;
-/** An upload that broke off can be resumed for as long as its hold would have lasted. */
+/** How long an interrupted upload can be resumed. This matches the lifetime of a hold. */
 const RESUMABLE_MS = 86_400_000;
 const PARTS_AT_ONCE = 4;
-/** The client waits as long as the router waits for a part. A step of the check takes less time. */
+/**
+ * The timeout for uploading a part, which matches the router's. It also covers each step of hash
+ * verification, which is faster.
+ */
 const REQUEST_MS = 15 * 60_000;
 const HASHED_BYTES = 2 ** 20;
 
-/** Copies bytes into a `Blob`. It avoids `instanceof`, which fails for bytes from another realm, such as an iframe or a `vm` context. */
+/**
+ * Normalizes a file argument, copying raw bytes into a `Blob`. We avoid `instanceof`, which fails for values
+ * from another realm, such as an iframe or a `vm` context.
+ */
 export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSource): string | FileSource {
   if (typeof given === "string") return given;
   if (ArrayBuffer.isView(given) || Object.prototype.toString.call(given) === "[object ArrayBuffer]")
@@ -112,7 +136,10 @@ export function pathOrSource(given: string | Uint8Array | ArrayBuffer | FileSour
   throw notSent("a file must be a Uint8Array, an ArrayBuffer, a Blob or a path");
 }
 
-/** Gives the cluster's refusal at once. Hashing or encrypting such a file first would take minutes. */
+/**
+ * Throws the cluster's `too-large` error up front, before we spend minutes hashing or encrypting an oversized
+ * file.
+ */
 export function requireStorable(bytes: number): void {
   if (bytes <= FILE_BYTES_MAX) return;
   const message = `the file exceeds the limit of ${FILE_BYTES_MAX} bytes`;
@@ -130,7 +157,10 @@ async function feed(hash: Hash, source: FileSource, { signal, onProgress }: Tran
   return hash;
 }
 
-/** Browsers can hash only what is in memory as a whole. */
+/**
+ * Computes a file's SHA-256. Browsers have no streaming hash API, so there we load the entire file into
+ * memory.
+ */
 export async function sha256Of(source: FileSource, options: TransferOptions): Promise<string> {
   requireStorable(source.size);
   const hash = ofNode("crypto")?.createHash("sha256");
@@ -139,7 +169,10 @@ export async function sha256Of(source: FileSource, options: TransferOptions): Pr
   return Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-/** The size of the whole file, or NaN. If a proxy has compressed the answer, its length is not that of the file. */
+/**
+ * Returns the file's total size, or NaN if it is unknown. We can't use Content-Length if a proxy compressed
+ * the response.
+ */
 function sizeOf({ headers }: Response, start: number): number {
   const length = headers.has("content-encoding") ? null : headers.get("content-length");
   return Number(headers.get("content-range")?.split("/")[1] ?? start + Number(length ?? Number.NaN));
@@ -151,7 +184,10 @@ function checked(file: StoredFile, sha256: string): StoredFile {
   throw new ClientError({ code: "hash-mismatch", status: 0, message, retryable: false });
 }
 
-/** Only Troika's refusal or a wrong hash makes the bytes of a partial download useless. */
+/**
+ * Whether to keep a partial download after this error. We only discard it if Troika rejected the request or
+ * the hash was wrong.
+ */
 function isResumable(error: unknown): boolean {
   return !(error instanceof ClientError) || error.retryable || error.code === "unexpected-answer";
 }
@@ -168,7 +204,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     onProgress?.({ phase: "uploading", done, total });
     const failed = new AbortController();
     const signal = AbortSignal.any([failed.signal, options.signal ?? failed.signal]);
-    // With a new buffer for each read, the garbage collector would take more time than the upload.
+    // Reuse buffers. If we allocated one per read, garbage collection would take longer than the upload.
     const spares: ArrayBuffer[] = [];
     const bodyOf = (start: number): PartBody =>
       new PartBody(Math.min(part_bytes, total - start), async (from, to) =>
@@ -201,7 +237,8 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
       if (error instanceof ClientError && error.retryable && retry_for_ms > 0) trouble = error;
       else failed.abort(error);
     };
-    // Parts that share a slow link can all miss the time limit of a proxy. So after a failure, each has the link to itself.
+    // On a slow link, concurrent parts can all exceed a proxy's timeout. So after a failure, send them one at
+    // a time.
     const sendSingly = async (cause: ClientError): Promise<void> => {
       onTrouble?.(cause.message);
       await pause(Math.min(backoff(0, { retry_after_ms: askedPause(cause) }), retry_for_ms), signal);
@@ -210,7 +247,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     await Promise.all(Array.from({ length: PARTS_AT_ONCE }, () => sendUntilTrouble().catch(note)));
     if (trouble !== undefined && !signal.aborted)
       await sendSingly(trouble).catch((error) => failed.abort(error));
-    // Another process has uploaded the same bytes.
+    // `file-complete` isn't a failure. It means that another process finished uploading the same contents.
     if ((signal.reason as ClientError | undefined)?.code !== "file-complete") signal.throwIfAborted();
   }
 
@@ -272,7 +309,7 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     try {
       await finish(source, opened, options);
     } catch (error) {
-      // Without an idempotency key, the call that resumes the upload puts a hold of its own on the file.
+      // Release our hold. Without an idempotency key, a call that resumes the upload will add its own.
       if (options.idempotency_key === undefined && (error as ClientError | undefined)?.code !== "unreachable")
         await endHold(file_id, {
           keep_ms: options.resumable === false ? 0 : RESUMABLE_MS,
@@ -297,7 +334,8 @@ export function fileCalls(channel: Channel, default_retry_ms = RETRY_FOR_MS): Fi
     } as const;
     let done = options.offset ?? 0;
     let failing_since: number | undefined;
-    // Begins one byte early, because `offset` can be the end and there is no empty range.
+    // Start one byte early, because `offset` may be the end of the file and HTTP can't request an empty
+    // range.
     for (let asked = Math.max(done - 1, 0); ; asked = done) {
       const response = await channel({
         ...get,

@@ -1,12 +1,16 @@
 /**
- * The holds that uploads of this process have put on files, and that no task, result or circuit has taken over. Only these are
- * released after a refusal: any other hold of the same file keeps it for somebody else.
+ * Tracks this process's holds. A hold keeps an uploaded file stored until a task, result or circuit refers to
+ * it. When a request is rejected, we release only the holds recorded here, because any others on the same
+ * file belong to someone else.
  */
 import { ClientError } from "./errors.ts";
 
 type Release = (keep_ms: number | undefined) => Promise<void>;
 
-/** A program may upload files that another one names. Holds that are forgotten here expire in the cluster. */
+/**
+ * Bounds the table, which would grow forever if this process uploads files that another one submits. Any
+ * holds that we drop still expire in the cluster.
+ */
 const FILES_MAX = 10_000;
 const HOLDS_MAX = 1_000;
 const holds = new Map<string, Release[]>();
@@ -24,9 +28,10 @@ function take(file_id: string): Release | undefined {
 }
 
 /**
- * Ends one hold of each file. Never rejects: the caller has another error to report, and a hold also ends by itself.
+ * Releases one hold on each file. This never rejects, because the caller already has an error to report and
+ * holds eventually expire anyway.
  *
- * @param keep_ms by default that of the upload
+ * @param keep_ms Overrides the `keep_ms` that was passed to the upload.
  */
 export async function releaseHolds(file_ids: Iterable<string>, keep_ms?: number): Promise<void> {
   const releases = Array.from(file_ids, take);
@@ -36,21 +41,24 @@ export async function releaseHolds(file_ids: Iterable<string>, keep_ms?: number)
   }
 }
 
-/** Returns the ids of the files that a request names. @param files the request's files by name */
+/**
+ * Returns the distinct file IDs in a request's map of files. Returns an empty list if we aren't tracking any
+ * holds.
+ */
 export function idsOf(files: unknown): readonly string[] {
   if (holds.size === 0) return [];
   const ids = Object.values(Object(files)).map((file) => Object(file).file_id);
   return [...new Set(ids.filter((file_id) => typeof file_id === "string"))];
 }
 
-/** Forgets one hold of each file, because the cluster has accepted a request that names it. */
+/** Stops tracking one hold on each file, because the cluster accepted a request that uses it. */
 export function holdsTaken(file_ids: readonly string[]): void {
   for (const file_id of file_ids) take(file_id);
 }
 
 /**
- * Awaits the answer to a request that names these files, and settles their holds. After a retryable error they stay for
- * the repeat.
+ * Awaits a request that refers to these files. Their holds are consumed if it succeeds, released if it is
+ * rejected, and kept if it can be retried.
  */
 export async function naming<Answer>(file_ids: readonly string[], request: Promise<Answer>): Promise<Answer> {
   try {
@@ -64,7 +72,7 @@ export async function naming<Answer>(file_ids: readonly string[], request: Promi
 }
 
 async function releaseIfRefused(file_ids: readonly string[], error: unknown): Promise<void> {
-  // A login page says nothing about the request, so the holds stay for a repeat.
+  // A response such as a login page doesn't mean that the request is invalid, so keep the holds for a retry.
   if (
     error instanceof ClientError &&
     !error.retryable &&
@@ -73,7 +81,7 @@ async function releaseIfRefused(file_ids: readonly string[], error: unknown): Pr
     await releaseHolds(file_ids);
 }
 
-/** Like {@link naming} for a batch, whose items are accepted or refused one by one. */
+/** Like {@link naming}, but for a batch, whose items are accepted or rejected individually. */
 export async function namingEach<
   Answer extends {
     readonly items: readonly {

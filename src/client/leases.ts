@@ -1,10 +1,13 @@
-/** Reads answers that have leases. `input` has the numbers of JavaScript, so an input that loses digits by that also comes as text. */
+/**
+ * Parses responses that contain leases. If converting an input to JavaScript numbers loses precision, we also
+ * provide it as JSON text.
+ */
 import type { LeaseOffer } from "../api/workers.ts";
 import { hasExactNumbers, losesDigits, withExactNumbers, writeExactJson } from "../proofs/exact-numbers.ts";
 import { contentOf } from "./answers.ts";
 
 export interface Lease extends LeaseOffer {
-  /** The input as JSON text with all digits. Present only if a number of `input` has lost some. */
+  /** The input as JSON text, with full precision. Present only if a number in `input` had to be rounded. */
   readonly input_json?: string;
 }
 

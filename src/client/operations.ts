@@ -45,13 +45,16 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
       });
       const answer = await json<OperationAnswer>(response);
       deadline ??= Date.now() + retry_for_ms;
-      // A change of leader can discard an operation that is not committed. Repeating the PUT then submits it again.
+      // A leader change can discard an uncommitted operation, in which case retrying the PUT resubmits it.
       if (answer.committed || wait !== undefined || Date.now() >= deadline) return answer;
       await pause(backoff(0), signal);
     }
   }
 
-  /** Yields committed operations after `after` from the list. Returns the log index up to which the list is complete. */
+  /**
+   * Pages through the operations committed after the log index `after`. Returns the log index up to which we
+   * have now seen them all.
+   */
   async function* listed(after: number, options: CallOptions): AsyncGenerator<CommittedOperation, number> {
     for (let from = after; ; ) {
       const response = await page({ ...options, state: "COMMITTED", after: from, limit: PAGE });
@@ -69,7 +72,7 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
   ): AsyncGenerator<CommittedOperation, never> {
     for (let { after } = options; ; ) {
       try {
-        // An entry with an operation has only one event, so the position `.0` cannot skip one.
+        // An operation's log entry produces only one event, so resuming from position `.0` can't skip any.
         const events = followEvents(channel, { ...options, after: `${after}.0`, include: "system" });
         for await (const { event } of events) {
           const operation = operationOf(event);
@@ -79,10 +82,10 @@ export function operationCalls(channel: Channel, client: ClientOptions): Operati
         }
       } catch (error) {
         if (!(error instanceof ClientError) || error.code !== "events-compacted") throw error;
-        // Operations are stored for longer than events about them.
+        // Catch up from the list of operations, which are retained longer than their events.
         const before = after;
         after = yield* listed(after, options);
-        // An import is under way.
+        // If we made no progress, an import is still running, so wait before polling again.
         if (after === before) await pause(IMPORT_POLL_MS, options.signal);
       }
     }

@@ -1,4 +1,7 @@
-/** The files and results of sealed tasks. In Node, they pass through the disk and not through memory. */
+/**
+ * Encrypts the input files of sealed tasks, and decrypts their results. In Node, the data is staged on disk
+ * instead of in memory.
+ */
 import type { StoredFile } from "../api/files.ts";
 import { type Bytes, decryptStream, encryptStream, type Identities, newIdentity, streamOf } from "./age.ts";
 import type { Client } from "./client.ts";
@@ -12,24 +15,27 @@ import {
 import { type FileSource, needsNode, type OpenFile, ofNode, sourceOf, writeAt } from "./node-files.ts";
 import { save } from "./saving.ts";
 
-/** A file that is encrypted to a key of its own. Many tasks can share it. */
+/** A file encrypted with its own key. You can use it in any number of tasks. */
 export interface SealedFile {
-  /** Uploads the encrypted file. Call it once for each task, and give the result to `seal`. */
+  /** Uploads the encrypted file. Call this once per task, and pass the result to `seal`. */
   upload(client: Pick<Client, "files">, options?: UploadOptions): Promise<SealedUpload>;
-  /** Frees the room of the encrypted copy. */
+  /** Deletes the local encrypted copy. */
   close(): Promise<void>;
 }
 
 export interface SealedUpload extends StoredFile {
-  /** How the file's path ends for its prover, like `.json`. */
+  /** The file extension that the prover sees, such as `.json`. */
   readonly extension?: string;
-  /** The key is behind a function, so that neither a request nor a log gets it by mistake. */
+  /**
+   * Returns the file's secret key. This is a function so that the key can't accidentally be serialized into a
+   * request or log.
+   */
   key(): string;
 }
 
 type Copy = { readonly source: FileSource; close(): Promise<void> };
 
-/** Writes from the beginning of the file, and returns the number of bytes. */
+/** Writes a stream to the start of `file`, and returns the number of bytes written. */
 export async function writeStream(stream: Bytes, file: OpenFile): Promise<number> {
   const reader = stream.getReader();
   let position = 0;
@@ -40,7 +46,10 @@ export async function writeStream(stream: Bytes, file: OpenFile): Promise<number
   return position;
 }
 
-/** Stores the encrypted bytes, because an upload needs their hash first, and encryption never gives the same bytes twice. */
+/**
+ * Saves the ciphertext in a temporary copy. An upload needs the hash up front, and encrypting again would
+ * produce different bytes.
+ */
 async function copyOf(stream: Bytes): Promise<Copy> {
   const [fs, os] = [ofNode("fs/promises"), ofNode("os")];
   if (fs === undefined || os === undefined)
@@ -48,7 +57,7 @@ async function copyOf(stream: Bytes): Promise<Copy> {
   const path = `${os.tmpdir()}/troika-${crypto.randomUUID()}.age`;
   const file = await fs.open(path, "wx+", 0o600);
   try {
-    // The file is unlinked at once, so that it disappears with the process, however that ends.
+    // Unlink the file immediately, so that it is cleaned up however the process exits.
     await fs.rm(path);
     await writeStream(stream, file);
     return { source: await sourceOf(file, path), close: () => file.close() };
@@ -58,7 +67,10 @@ async function copyOf(stream: Bytes): Promise<Copy> {
   }
 }
 
-/** Encrypts a file for sealed tasks. A text is a path, in Node. The copy needs the size of the file in the folder for temporary files. */
+/**
+ * Encrypts a file for use in sealed tasks. A string is treated as a path (Node only). In Node, the temporary
+ * directory needs enough space for an encrypted copy.
+ */
 export async function sealFile(
   content_or_path: string | Uint8Array | ArrayBuffer | FileSource,
   options: Pick<TransferOptions, "signal" | "onProgress"> & { readonly extension?: string } = {},
@@ -92,7 +104,9 @@ export async function sealFile(
   };
 }
 
-/** Decrypts a result that was downloaded, in Node. `to` appears only once all of it has been found unchanged. */
+/**
+ * Decrypts a downloaded result (Node only). `to` isn't written until the entire file has been authenticated.
+ */
 export async function openFile(from: string, to: string, identities: Identities): Promise<void> {
   const sealed = await (ofNode("fs/promises") ?? needsNode()).open(from, "r");
   try {
@@ -103,7 +117,10 @@ export async function openFile(from: string, to: string, identities: Identities)
   }
 }
 
-/** Saves the result of a sealed external task, in Node. If it cannot be opened, it stays at `path` with `.age` added. */
+/**
+ * Downloads and decrypts the result of a sealed `external` task (Node only). If decryption fails, the
+ * encrypted file is left at `path` with an `.age` suffix.
+ */
 export async function downloadResult(
   { files }: Pick<Client, "files">,
   file_id: string,
@@ -116,7 +133,10 @@ export async function downloadResult(
   await (ofNode("fs/promises") ?? needsNode()).rm(sealed);
 }
 
-/** Returns the decrypted result as a stream, also outside Node. The stream fails where the result was changed or cut. */
+/**
+ * Streams the decrypted result of a sealed task, in any runtime. If the result was modified or truncated, the
+ * stream fails on reaching that point.
+ */
 export function readResult(
   { files }: Pick<Client, "files">,
   file_id: string,

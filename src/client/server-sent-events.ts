@@ -3,16 +3,16 @@
 export interface ServerSentEvent {
   /** Position in the stream. Absent for events that are not stored. */
   readonly id?: string;
-  /** `message` by default. */
+  /** The event type. Defaults to `message`. */
   readonly event: string;
   /** Absent if the event only updates the position. */
   readonly data?: string;
 }
 
 /**
- * Ends when the body ends. Cancels the body if the caller stops early.
+ * Yields events until the body ends. Cancels the body if the caller stops early.
  *
- * @param idle_ms throws after this time without any data, comments included
+ * @param idle_ms Throw if nothing arrives for this long, not even a comment.
  */
 export async function* serverSentEvents(
   body: ReadableStream<Uint8Array>,

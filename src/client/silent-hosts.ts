@@ -1,16 +1,17 @@
 /**
- * Tells a silent host from a slow answer. A host that has lost its power or its network closes no connection, so a long poll or an upload
- * would wait there for minutes. While an answer is overdue, the client asks the host whether it runs.
+ * Distinguishes an unresponsive host from a slow response. A host that loses power or network doesn't close
+ * its connections, so a long poll or an upload could hang for minutes. To detect that, we probe the host's
+ * `/livez` while a request is outstanding.
  */
 
-/** A request waits this long for its answer before its host is asked, and between two questions. */
+/** How long a request waits before we probe its host, and the interval between probes. */
 const ASK_AFTER_MS = 2_000;
 const ANSWER_MS = 3_000;
 
 export class SilentHosts {
   readonly #urls: () => readonly string[];
   readonly #send: typeof fetch;
-  /** All requests that wait at an address share a question. */
+  /** The latest probe of each address, shared by all requests that are waiting on it. */
   readonly #questions = new Map<string, { readonly at: number; readonly answered: Promise<boolean> }>();
 
   constructor(urls: () => readonly string[], send: typeof fetch) {
@@ -19,8 +20,8 @@ export class SilentHosts {
   }
 
   /**
-   * Calls `leave` if the host is silent although another one answers. If none answers, the fault is probably on this side, and the
-   * request has no better place. Returns the function that ends the watch.
+   * Calls `leave` if this host stops responding while another one still does. If none responds, the problem
+   * is probably on our side and failing over wouldn't help. Returns a function that stops watching.
    */
   watch(url: string, leave: (reason: Error) => void): () => void {
     const others = this.#urls().filter((other) => other !== url);
@@ -46,7 +47,7 @@ export class SilentHosts {
     });
   }
 
-  /** Any status is a sign of life, because a proxy may refuse the path. */
+  /** Probes an address. Any HTTP status counts as alive, because a proxy may block `/livez`. */
   #answers(url: string): Promise<boolean> {
     const known = this.#questions.get(url);
     if (known !== undefined && Math.abs(Date.now() - known.at) < ASK_AFTER_MS) return known.answered;

@@ -1,9 +1,15 @@
-/** The backup job of an installed server notes its last success in a file of the host, which `serve` shows to the Worker beside the tokens. */
+/**
+ * Reads the time of the last successful backup. An installed server's backup job records it in a file, which
+ * `troika serve` exposes to the Worker in the same directory as the tokens.
+ */
 import type { Folder } from "./token-folder.ts";
 
 export const BACKUP_STATUS_FILE = "last-backup.json";
 
-/** Returns milliseconds since 1970, zero if no backup is known to have succeeded, and undefined if the host has no backup job. */
+/**
+ * Returns the time of the last successful backup in Unix milliseconds, 0 if none is known, or undefined if
+ * the host has no backup job.
+ */
 export type LastBackup = () => Promise<number | undefined>;
 
 export function lastBackupIn(folder: object): LastBackup {

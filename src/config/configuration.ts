@@ -1,6 +1,7 @@
 /**
- * Builds the configuration from the variables of `wrangler.toml` or of the local launcher. Adds the defaults of the profile and
- * refuses contradictions. Every error names the variable, its value and the allowed values.
+ * Builds the configuration from the settings in `wrangler.toml` or from the local launcher. Applies the
+ * profile's defaults, and rejects conflicting values. Errors report the setting, its value and what is
+ * allowed.
  */
 
 import { type LogFormat, log } from "../telemetry/log.ts";
@@ -15,50 +16,63 @@ import { MORE_TOKENS, type TokenEntry, tokenList, tokensAllowed } from "./tokens
 import { DAY_MS, type VariableName, type Variables, variables } from "./variables.ts";
 import { VERSION } from "./version.ts";
 
-/** The wait is short in a local cluster, because a person is watching `troika start`. */
+/**
+ * The default `MACHINE_FAULT_WAIT_MS` for a local cluster. It is short because someone is watching
+ * `troika start`.
+ */
 const LOCAL_FAULT_WAIT_MS = 600_000;
 
 type Profile = Variables["PROFILE"];
 
-/** The settings of a process that reaches replicas on other hosts. */
+/** Settings for a process that communicates with replicas on other hosts. */
 export interface Hosts {
-  /** The only replica of this process. It is absent if the process has several, which are about to move to hosts. */
+  /**
+   * The name of this process's replica. Undefined if it runs several replicas that are being migrated to
+   * hosts.
+   */
   readonly own?: string;
   /** Where clients reach this host. */
   readonly url?: string;
-  /** The addresses that this host tells to pools. `url` may only say where it listens, like `0.0.0.0`. */
+  /**
+   * The addresses that this host advertises to pools. `url` may just be a listen address, such as `0.0.0.0`.
+   */
   readonly client_urls?: readonly string[];
-  /** Returns the secret that only the processes of these two replicas know. `own` is in this process. */
+  /**
+   * Returns the secret shared by the local replica `own` and the replica `other`. No other process knows it.
+   */
   readonly keyOf: (own: string, other: string) => string | undefined;
-  /** When the first of this host's certificates ends, in seconds since 1970. Absent: the hosts do without TLS. */
+  /**
+   * The earliest expiry among this host's certificates, in Unix seconds. Undefined if the hosts don't use
+   * TLS.
+   */
   readonly certificate_expires?: number;
   /** The path of that certificate in the host's directory, such as `tls/public.pem`. */
   readonly certificate_file?: string | undefined;
 }
 
-/** Durations are milliseconds. */
+/** The cluster's validated settings. All durations are in milliseconds. */
 export interface Configuration {
   readonly version: string;
   readonly cluster_id: string;
-  /** Number of replicas in a new group. Later changes go through the API. */
+  /** The initial number of replicas. Later changes go through the membership API. */
   readonly replicas: 1 | 3 | 5 | 7;
-  /** The hints are in the order of the replicas. The list is empty if none are set. */
+  /** Cloudflare location hints, one per replica in order. Empty if none are set. */
   readonly location_hints: readonly string[];
-  /** Where the objects must stay. Only Cloudflare has jurisdictions. */
+  /** The jurisdiction that the Durable Objects must stay in. Applies only on Cloudflare. */
   readonly jurisdiction: Jurisdiction | undefined;
   readonly profile: Profile;
   readonly heartbeat_ms: number;
-  /** Replicas refuse to vote for this time after a message of the leader. */
+  /** How long a replica refuses to vote after hearing from the leader. */
   readonly leader_stickiness_ms: number;
   readonly election_ms: readonly [min: number, max: number];
   readonly partition_detection_ms: number;
   readonly recovery_retry_ms: number;
-  /** The group becomes idle after this time without work; 0: never. */
+  /** The cluster goes idle after this long without work. Set it to 0 to disable idling. */
   readonly sleep_after_ms: number;
   readonly checkpoint_entries: number;
   readonly max_log_entries: number;
   readonly log_tail_entries: number;
-  /** Log entries and outdated rows keep an erased input for at most this time. */
+  /** The maximum time that an erased input can survive in log entries and outdated rows. */
   readonly log_tail_ms: number;
   readonly max_batch_entries: number;
   readonly snapshot_timeout_ms: number;
@@ -66,26 +80,28 @@ export interface Configuration {
   readonly max_attempts: number;
   readonly max_backlog: number;
   readonly max_backlog_bytes: number;
-  /** Memory of the isolate, which replicas in the same location share. */
+  /** The memory limit of the isolate, which is shared by replicas in the same location. */
   readonly memory_mb: number;
   /** Size limit of a replica's database. */
   readonly storage_mb: number;
-  /** Without a store, the routes for files refuse every request. */
+  /** Where file contents are stored. If undefined, the file routes reject all requests. */
   readonly file_store?: StoreSettings;
   readonly max_files: number;
   readonly file_storage_mb: number;
-  /** Files with too many parts of this size get larger ones. */
+  /**
+   * The default size of an upload part. It is increased for files that would otherwise have too many parts.
+   */
   readonly file_part_kib: number;
   readonly file_hold_ms: number;
-  /** Faults of machines end a task only when this time has passed since its first such fault. */
+  /** How long after a task's first machine fault we wait before such faults can fail the task. */
   readonly machine_fault_wait_ms: number;
-  /** The time in which the slots of `troika_circuit_wanted_slots` would do a circuit's work. */
+  /** The target time for clearing a circuit's work, used to compute `troika_circuit_wanted_slots`. */
   readonly scaling_target_ms: number;
   readonly retention_ms: number;
   /** How long new tasks keep their input and blinding. */
   readonly input_retention: Variables["INPUT_RETENTION"];
   readonly operation_ttl_ms: number;
-  /** Number of events to keep; absent: all. */
+  /** How many events to retain. By default, all are retained. */
   readonly event_retention?: number;
   readonly rate_limit_per_s?: number;
   readonly rate_limit_burst?: number;
@@ -96,37 +112,40 @@ export interface Configuration {
   readonly faults: boolean;
   /** Enables the circuit `noop`. */
   readonly bench: boolean;
-  /** `separate`: tokens other than those of operators see only their own records. */
+  /** With `separate`, non-operator tokens only see their own records. */
   readonly tenants: "shared" | "separate";
-  /** Absent: no tokens are configured, and only requests to a loopback host are allowed. */
+  /** The entries of `TROIKA_TOKENS`. If there are none, only requests to a loopback address are allowed. */
   readonly tokens?: readonly TokenEntry[];
-  /** Only on a host, where it replaces `tokens`. */
+  /** Reads the current tokens from disk, and takes precedence over `tokens`. Self-hosted only. */
   readonly currentTokens?: CurrentTokens<TokenEntry>;
-  /** Only a host has it. */
+  /** Reads the time of the last backup. Self-hosted only. */
   readonly lastBackup?: LastBackup;
-  /** Only a host has it. */
+  /** Reads the changed settings that are waiting for a restart. Self-hosted only. */
   readonly pending?: PendingSettings;
   /**
-   * Where replicas are that the group has recorded no address of: the URL of a host, without a path, or the name of a binding.
-   * Replicas that are not named here are objects of the binding `REPLICA`.
+   * Addresses for replicas that have none recorded in the cluster's membership. Each is a host's URL without
+   * a path, or the name of a binding. Unlisted replicas use the `REPLICA` binding.
    */
   readonly addresses: ReadonlyMap<string, string>;
-  /** Absent: this Worker can reach no replicas on hosts. */
+  /** Undefined if this Worker can't reach self-hosted replicas. */
   readonly hosts?: Hosts;
-  /** This id tells a rolling deployment which replicas run its code. */
+  /** The ID that a rolling deployment uses to tell which replicas already run its code. */
   readonly deployment?: string;
-  /** Local port of coordinator-1. The other replicas have the next ones. Absent in a deployment. */
+  /** In a local cluster, the port of coordinator-1. The other replicas use the following ports. */
   readonly local_port_base?: number;
   /** Only in a local cluster: requests without a token must have this value in {@link LAUNCHER_HEADER}. */
   readonly launcher_secret?: string;
-  /** Limits of time and subrequests after which a leader without incoming events starts a new invocation. */
+  /**
+   * A leader that receives no incoming events starts a new Worker invocation when the current one reaches
+   * this age or number of subrequests.
+   */
   readonly invocation: { readonly age_ms: number; readonly subrequests: number };
 }
 
-/** The ports of a local cluster add this header to every request. */
+/** A local cluster's launcher adds this header to every request that arrives on its ports. */
 export const LAUNCHER_HEADER = "x-launcher-secret";
 
-/** The message is one sentence for the operator. */
+/** An invalid setting. The message is a single sentence intended for the operator. */
 export class ConfigurationError extends Error {
   override readonly name = "ConfigurationError";
 }
@@ -174,7 +193,7 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
     checkpoint_entries: 1_000,
     max_log_entries: 20_000,
   },
-  // Heartbeats are rare in this profile, because each one is a billed request.
+  // This profile sends fewer heartbeats, because Cloudflare bills each one as a request.
   cloudflare: {
     ...balanced,
     heartbeat_ms: 250,
@@ -194,8 +213,8 @@ const knobsOf: Readonly<Record<Profile, Knobs>> = {
 };
 
 /**
- * Returns the heartbeat interval that replicas of older releases expect. They lack the profile `cloudflare`, and were
- * deployed with `balanced`.
+ * Returns the heartbeat interval that replicas on older releases expect. Those releases have no `cloudflare`
+ * profile, and were deployed with `balanced` instead.
  */
 export function olderHeartbeatMs({ profile, heartbeat_ms }: Configuration): number {
   return profile === "cloudflare" ? balanced.heartbeat_ms : heartbeat_ms;
@@ -209,17 +228,21 @@ function keysFrom({ PEER_KEYS, PEER_SECRET }: Variables): Hosts["keyOf"] {
   return (own, other) => {
     const pair = `${own} ${other}`;
     const key = known.get(pair) ?? sharedKey(PEER_SECRET, own, other);
-    // The cache is bounded, because callers without a key can name any replica.
+    // Bound the cache, because an unauthenticated caller can claim to be any replica.
     if (known.size < KEYS_KEPT_MAX) known.set(pair, key);
     return key;
   };
 }
 
-/** The backlog may take a fifth of the storage. The leader lets 45 % fill up, so more than half of that is left for ended tasks. */
+/**
+ * By default, the backlog may use 20% of storage. The leader lets storage fill to 45%, which leaves more than
+ * half of that for finished tasks.
+ */
 const BACKLOG_BYTES_PER_MB = 200_000;
 
 function withDefaults(given: Variables): Configuration {
-  // A local cluster reads the same wrangler.toml as the deployment, but has no bill and shows its log at a terminal.
+  // A local cluster shares wrangler.toml with the deployment, but it isn't billed and it logs to a terminal,
+  // so we override the Cloudflare profile and the log format.
   const isLocal = given.LOCAL_PORT_BASE !== undefined;
   const profile = isLocal && given.PROFILE === "cloudflare" ? "balanced" : given.PROFILE;
   const knobs = knobsOf[profile];
@@ -368,7 +391,10 @@ function sentence(variable: string, value: unknown, allowed: string): Configurat
   return new ConfigurationError(`${variable} is ${shown}, but it must be ${allowed}.`);
 }
 
-/** Old names that are still read, each with a warning. The next version ignores them. */
+/**
+ * Maps deprecated setting names to their replacements. The old names still work with a warning, but the next
+ * version will ignore them.
+ */
 const renamed: Readonly<Record<string, VariableName>> = { LOYALTY_MS: "LEADER_STICKINESS_MS" };
 
 function moreTokens(env: Record<string, unknown>): readonly TokenEntry[] {
@@ -392,9 +418,10 @@ function warnOfTypos(env: Record<string, unknown>): void {
 const parsed = new WeakMap<object, Configuration>();
 
 /**
- * Reads the variables from a Worker's `env` or a process's environment. Other names are ignored, and an empty variable counts as not
- * set. The result is cached for each `env` object.
- * @throws {ConfigurationError} for the first wrong value.
+ * Parses the settings in a Worker's `env` or a process's environment. Unknown names are ignored, and an empty
+ * value counts as unset. The result is cached per `env` object.
+ *
+ * @throws {ConfigurationError} For the first invalid value.
  */
 export function parseConfiguration(env: Record<string, unknown>): Configuration {
   const known = parsed.get(env);
@@ -441,7 +468,7 @@ export function parseConfiguration(env: Record<string, unknown>): Configuration 
   return configuration;
 }
 
-/** Names of the replicas in a new group, from `coordinator-1`. */
+/** Returns the names of a new cluster's replicas, starting with `coordinator-1`. */
 export function replicaNames(configuration: Configuration): readonly string[] {
   return Array.from({ length: configuration.replicas }, (_, index) => `coordinator-${index + 1}`);
 }

@@ -1,19 +1,25 @@
-/** What a host's `variables.json` says, and its process does not do until a restart. `serve` writes this beside the tokens. */
+/**
+ * Reads the changes in a host's `variables.json` that won't take effect until it restarts. `troika serve`
+ * writes them to a file next to the tokens.
+ */
 import type { Folder } from "./token-folder.ts";
 
 export const PENDING_FILE = "pending.json";
 const FRESH_MS = 500;
 
 export interface Pending {
-  /** The names of the variables that have another value in the file. */
+  /** The settings whose value in `variables.json` differs from the running value. */
   readonly changed: readonly string[];
-  /** The host could not start with the file. */
+  /** Whether the edited file is invalid, so that a restart would fail. */
   readonly is_wrong?: boolean;
-  /** The file keeps these longer than the process does, or may do so. */
+  /** Whether the edited file may retain tasks, events or inputs longer than the running process does. */
   readonly keeps_tasks?: boolean;
   readonly keeps_events?: boolean;
   readonly keeps_inputs?: boolean;
-  /** The values of the file. A record gets its lifetime when it is written, so it gets the longer one. */
+  /**
+   * The lifetimes in the edited file. A record's lifetime is fixed when it is written, so we already use
+   * these if they are longer.
+   */
   readonly operation_ttl_ms?: number;
   readonly file_hold_ms?: number;
 }
@@ -30,10 +36,13 @@ export class PendingSettings {
     this.#folder = folder as Folder;
   }
 
-  /** Never rejects. */
+  /**
+   * Returns the pending changes, which are cached briefly. Never rejects: on failure, it returns the previous
+   * result.
+   */
   async read(): Promise<Pending> {
     const at = Date.now();
-    // The clock can also be set back.
+    // Use the absolute difference, in case the clock was set back.
     if (Math.abs(at - this.#readAt) <= FRESH_MS) return this.last;
     try {
       const response = await this.#folder.fetch(`http://folder/${PENDING_FILE}`);

@@ -1,30 +1,42 @@
 /**
- * The entries of `TROIKA_TOKENS`. Routers of older releases share the list during a deployment or after a rollback. They refuse
- * all of it for an unknown role, and ignore unknown fields. So an entry always has a role that they know, and a token with a
- * newer field has a hash that they cannot match.
+ * Defines the entries of `TROIKA_TOKENS`.
+ *
+ * Routers on older releases read the same list during a deployment or after a rollback. They reject the
+ * entire list if it contains an unknown role, but silently ignore unknown fields. So we only write roles that
+ * they know, and we hash tokens that use newer fields differently, so that older routers don't accept them.
  */
 import * as z from "zod";
 import { LIMITED_ROLES, type TokenSecret } from "../state-machine/token-records.ts";
 
-/** `viewer` reads what every role may read. `backup` also reads exports and all files, and reports backups. Neither changes any data. */
+/**
+ * `viewer` has only the read access that all roles share. `backup` can also read exports and all files, and
+ * report backups. Neither can modify data.
+ */
 export const ROLES = ["submitter", "prover", "viewer", "backup", "operator"] as const;
 export type Role = (typeof ROLES)[number];
 
 export const TOKEN_NAME = /^[A-Za-z0-9._-]{1,64}$/;
 /**
- * The installer gives these names to root's token and to that of the backup job. They may differ between hosts, so the digest by which hosts
- * compare their tokens leaves them out. Release 0.8.0 computes the same digest, so this rule can't change.
+ * Whether this is a name that the installer uses for root's token or the backup job's. These tokens may
+ * differ between hosts, so they are excluded from the digest that hosts use to compare their tokens. Release
+ * 0.8.0 computes the same digest, so this rule can't change.
  */
 export const isInstallerToken = (name: string): boolean =>
   /^(?:admin|nightly-backup)(?:-coordinator-\d+)?(?:-\d+)?$/.test(name);
-/** Such a token belongs to one of several hosts, and never leaves it. */
+/**
+ * Whether this is an installer token that belongs to one host of a multi-host cluster, and is only used
+ * there.
+ */
 export const endsWithHost = (name: string): boolean =>
   isInstallerToken(name) && name.includes("-coordinator-");
-/** Root's token on a single server. People and programs use it too, so it stays valid when the cluster grows. */
+/**
+ * Whether this is root's token from a single-server installation. People and applications use it too, so it
+ * stays valid when hosts are added.
+ */
 export const isFirstAdmin = (name: string): boolean => /^admin(?:-\d+)?$/.test(name);
-/** The name of a circuit, in which `*` stands for any text. */
+/** A circuit name, with `*` as a wildcard. */
 export const CIRCUIT_PATTERN = /^[A-Za-z0-9._:*-]{1,128}$/;
-/** An entry must fit into one secret of Cloudflare. */
+/** The maximum number of circuit patterns per token, so that an entry fits in one Cloudflare secret. */
 export const PATTERNS_MAX = 32;
 export { LIMITED_ROLES };
 export const tokensAllowed =
@@ -34,13 +46,15 @@ export const tokensAllowed =
 export interface TokenEntry {
   readonly name: string;
   readonly role: Exclude<Role, "backup">;
-  /** The token has the role `backup`, and `role` is `viewer`. */
+  /**
+   * Set if the token's real role is `backup`. In that case, `role` is `viewer` for the sake of older routers.
+   */
   readonly backup?: true;
   /** The token is limited to the circuits that match one of these patterns. */
   readonly circuits?: readonly string[];
   /** SHA-256 of {@link hashedText}, 64 lower-case hex digits. */
   readonly sha256: string;
-  /** RFC 3339. A token that was rotated is accepted until then. */
+  /** When the token expires, as an RFC 3339 timestamp. A rotated token is accepted until then. */
   readonly expires?: string;
 }
 
@@ -50,24 +64,30 @@ export function roleOf({ role, backup }: Rights): Role {
   return backup ? "backup" : role;
 }
 
-/** An entry in the form in which the cluster stores it. */
+/** Converts an entry to the form that the cluster stores. */
 export function secretOf(entry: TokenEntry): TokenSecret {
   const { name, sha256, circuits, expires } = entry;
   const expiry = expires === undefined ? {} : { expires_at: Math.max(0, Date.parse(expires)) };
   return { name, sha256, role: roleOf(entry), ...(circuits && { circuits }), ...expiry };
 }
 
-/** The fields in which an entry stores a role. */
+/** Encodes a role as the fields of an entry. This is the inverse of `roleOf`. */
 export function storedRole(role: Role): Rights {
   return role === "backup" ? { role: "viewer", backup: true } : { role };
 }
 
-/** Tells whether older routers would give the token other rights than it has. */
+/**
+ * Whether the token uses fields that older routers ignore, so that they would grant it the wrong permissions.
+ */
 export function hasNewerRights({ backup, circuits }: Rights): boolean {
   return backup !== undefined || circuits !== undefined;
 }
 
-/** No release accepts a token with a space, so the holder cannot send the prefixed text itself to an older router. */
+/**
+ * Returns the text to hash for a token. Tokens with newer fields get a prefix, so that older routers don't
+ * recognize them. The holder can't just send the prefixed text, because no release accepts a token containing
+ * a space.
+ */
 export function hashedText(token: string, newer_rights: boolean): string {
   return newer_rights ? `restricted ${token}` : token;
 }
@@ -87,7 +107,7 @@ const tokenEntry = z
   .refine(({ role, backup }) => backup === undefined || role === "viewer")
   .refine((entry) => entry.circuits === undefined || LIMITED_ROLES.includes(roleOf(entry)));
 
-/** A secret of Cloudflare holds about 45 tokens. Further ones are in `TROIKA_TOKENS_2` and so on. */
+/** A Cloudflare secret holds about 45 tokens. Additional tokens go in `TROIKA_TOKENS_2` and so on. */
 export const MORE_TOKENS = /^TROIKA_TOKENS_\d+$/;
 export const tokenList = z
   .string({ error: tokensAllowed })

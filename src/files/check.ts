@@ -1,6 +1,8 @@
 /**
- * Compares the stored parts of a file with its SHA-256, in steps that fit the 30 s of processor time of one request. The runtime's
- * hash is several times faster than one in JavaScript, but its state cannot be saved. So it takes the files that need one step.
+ * Verifies an uploaded file against its SHA-256, in steps that fit within a request's 30 seconds of CPU time.
+ *
+ * The runtime's native hash is several times faster than JavaScript, but we can't save its state between
+ * requests. So we only use it for files that can be hashed in a single step.
  */
 import { _SHA256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
@@ -9,15 +11,18 @@ import { PartLost, partKey, type StoredFile } from "./parts.ts";
 import { chunksOf } from "./reading.ts";
 import type { FileStore } from "./store.ts";
 
-/** The number of parts is limited too, because each part costs a round trip to the store. */
+/**
+ * The largest file that we hash in one step. We also limit the number of parts, because each costs a round
+ * trip to the store.
+ */
 const ONE_STEP = { bytes: 2 ** 31, parts: 256 };
 const STEP = { bytes: 2 ** 29, parts: 64 };
 /**
- * A step ends after this time, because clients and proxies give up on an answer that takes minutes, and the repeat would
- * begin again.
+ * The time limit for a step. Clients and proxies give up on a response that takes minutes, and their retry
+ * would start the step over.
  */
 const STEP_MS = 45_000;
-/** After this time, the speed of the store tells whether one step is enough. */
+/** How long we measure the store's throughput before deciding whether one step will be enough. */
 const TRIAL_MS = 5_000;
 
 type Clock = () => number;
@@ -28,7 +33,10 @@ declare const crypto: {
   ) => WritableStream<Uint8Array> & { readonly digest: Promise<ArrayBuffer> };
 };
 
-/** Parts are whole blocks of SHA-256, so between two parts its state is eight words. */
+/**
+ * A SHA-256 hash whose state can be saved and restored. Part sizes are a multiple of the block size, so the
+ * state between parts is just eight words.
+ */
 class ResumedHash extends _SHA256 {
   constructor(bytes: number, words: CheckProgress["words"] | undefined) {
     super();
@@ -43,12 +51,15 @@ class ResumedHash extends _SHA256 {
 
 type Upload = StoredFile & Pick<FileRecord, "sha256" | "checked">;
 
-/** Returns undefined if the file is too large or the store too slow for one step. */
+/**
+ * Hashes the entire file in one step. Returns undefined if the file is too large or the store is too slow.
+ */
 async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Uint8Array | undefined> {
   const { file_id, bytes, parts } = file;
   if (store.hash !== undefined) {
     const keys = parts.map((tag, part) => partKey(file_id, part, tag));
-    // After a failure, the smaller steps tell a lost part from a store that is slow or absent.
+    // On failure, fall back to smaller steps, which can distinguish a missing part from a slow or unavailable
+    // store.
     return store.hash(keys, STEP_MS).then(hexToBytes, () => undefined);
   }
   if (bytes > ONE_STEP.bytes || parts.length > ONE_STEP.parts) return undefined;
@@ -68,7 +79,10 @@ async function wholeHash(store: FileStore, file: Upload, now: Clock): Promise<Ui
   return new Uint8Array(await hash.digest);
 }
 
-/** Stops after a part when its time is over. If the store keeps failing, the parts that were hashed before still count. */
+/**
+ * Hashes the next few parts, and returns either the final digest or the progress so far. If time runs out or
+ * the store keeps failing, it returns the progress up to the last complete part.
+ */
 async function partialHash(
   store: FileStore,
   file: Upload,

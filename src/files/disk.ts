@@ -1,20 +1,27 @@
-/** A folder on this machine. The process that has started the Worker serves it (`cli/disk-store`), because workerd cannot sync files. */
+/**
+ * A file store backed by a local directory. workerd can't fsync files, so the process that started the Worker
+ * serves the directory over HTTP (`cli/disk-store`).
+ */
 
 import type { DiskSettings } from "../config/file-store.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { PART_MS_MAX } from "../state-machine/file-records.ts";
 import { type Bytes, type FileStore, StoreFull } from "./store.ts";
 
-/** A sync can wait behind all other writes of a slow disk. */
+/** This timeout is generous because an fsync can queue behind all other writes on a slow disk. */
 const STALL_MS = 120_000;
 export const STATUS_FULL = 507;
 export const HELD_PART_HEADER = "x-launcher-held-part";
 
 export type DiskCall = "put" | "get" | "hash" | "list" | "delete" | "room";
 
-/** @param for_results whether writes may use the room that is kept for the results of tasks */
+/**
+ * Creates a client for the disk store.
+ *
+ * @param for_results Whether writes may use the disk space that is reserved for task results.
+ */
 export function diskStore({ url, secret, network }: DiskSettings, for_results = false): FileStore {
-  /** Returns undefined if there is no such object. */
+  /** Sends a request to the disk store. Returns undefined if `get` doesn't find the object. */
   async function send(call: DiskCall, given: object, body?: Bytes | string): Promise<Response | undefined> {
     const query = new URLSearchParams(
       Object.entries({ ...given, for_results }).map(([name, value]): [string, string] => [
@@ -24,7 +31,7 @@ export function diskStore({ url, secret, network }: DiskSettings, for_results = 
     );
     const late = new AbortController();
     const ms = call === "put" ? PART_MS_MAX : STALL_MS;
-    // `putPart` watches the time of a stream.
+    // Don't time out a streamed body here, because `putPart` already does.
     const timer = new LazyTimer(
       () => typeof body === "object" || late.abort(new Error(`the disk did not respond within ${ms} ms`)),
     );

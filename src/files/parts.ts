@@ -1,37 +1,47 @@
 /**
- * A file in the store is one object for each part. Every upload of a part gets a key of its own, with a random tag, and counts only
- * once the log has that tag. So an upload that ends late cannot replace bytes that were checked.
+ * Stores each part of a file as a separate object. Every upload of a part gets a unique key with a random
+ * tag, and only takes effect once that tag is committed to the log. This keeps a late upload from overwriting
+ * bytes that have already been verified.
  */
 import { byteCount } from "../proofs/byte-count.ts";
 import { type FileRecord, PART_MS_MAX, partLength } from "../state-machine/file-records.ts";
 import { type ByteRange, type Bytes, type FileStore, type FillingReader, KEYS_MAX } from "./store.ts";
 
-/** workerd provides this stream, whose length it knows in advance. It breaks if it gets more or fewer bytes. */
+/** workerd's stream with a declared length. It errors if it receives too many or too few bytes. */
 declare const FixedLengthStream: new (bytes: number) => TransformStream<Uint8Array, Uint8Array>;
 
 const WATCH_MS = 1_000;
-/** Stores end a request that sends nothing for 10 s or more. A failure soon after a pause of this length counts as its result. */
+/**
+ * Stores drop an upload that is idle for 10 seconds or more. If an upload fails soon after the client paused
+ * for at least this long, we blame the pause.
+ */
 const PAUSE_MS = 5_000;
-/** The runtime's own chunks are so small that copying them halves the speed. Each part in progress holds two buffers of this size. */
+/**
+ * The size of the copy buffer. The runtime's default chunks are so small that they halve throughput. Each
+ * part in flight holds two of these buffers.
+ */
 const COPY_BYTES = 2 ** 16;
 /** A read returns only what has arrived, often 4 KiB. If the store allows it, the copy waits for this many bytes instead. */
 const COLLECTED_BYTES = 2 ** 18;
 
 export type StoredFile = Pick<FileRecord, "file_id" | "bytes" | "part_bytes" | "parts">;
 
-/** The record has a part that the store does not have. */
+/** Thrown when a part listed in a file's record is missing from the store. */
 export class PartLost extends Error {}
 
 export class WrongLength extends Error {}
 
-/** A part has failed because its client paused, or sent it too slowly. */
+/** Thrown when a part's upload fails because the client paused or sent it too slowly. */
 export class SlowClient extends Error {}
 
 export function partKey(file_id: string, part: number, tag: string): string {
   return `files/${file_id}/${part}.${tag}`;
 }
 
-/** Unlike `Promise.race` with a long-lived promise, this keeps no memory once `work` has settled. */
+/**
+ * Waits for `work`, or rejects if `signal` is aborted. Unlike `Promise.race` with a long-lived promise, this
+ * doesn't leak memory after `work` settles.
+ */
 function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason);
@@ -41,7 +51,10 @@ function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> 
   });
 }
 
-/** Copies `body`, which must have exactly `bytes` bytes. Each wait for the receiver passes through `awaitStore`. */
+/**
+ * Copies `body` to `writer`, and throws unless its length is exactly `bytes`. Each write goes through
+ * `awaitStore`, so that the caller can time or abort it.
+ */
 async function copy(
   { allows_pauses }: FileStore,
   body: Bytes,
@@ -67,7 +80,10 @@ async function copy(
   await awaitStore(writer.close());
 }
 
-/** The upload of a part waits for its client and for the store in turn. These times tell which of them has made it fail. */
+/**
+ * Tracks how long an upload spends waiting for the client and for the store, so that we can tell which one
+ * caused a failure.
+ */
 class Waits {
   #party: "client" | "store" = "client";
   #since = Date.now();
@@ -92,7 +108,10 @@ class Waits {
     return this.#store_ms + this.stalled_ms;
   }
 
-  /** The client's pause, if it lasts or has just ended. A closed connection may show only at the next write. */
+  /**
+   * The length of the client's current or recent pause, if any. Recent pauses count because we may not notice
+   * that the store closed the connection until the next write.
+   */
   get paused_ms(): number | undefined {
     const now = Date.now();
     if (this.#party === "client" && now - this.#since >= PAUSE_MS) return now - this.#since;
@@ -101,8 +120,9 @@ class Waits {
 }
 
 /**
- * Stores exactly `bytes` bytes within `ms`, or nothing. A slow client may use all that time. But a store that stalls is given up much
- * earlier, because the local R2 neither reads on nor fails when its disk is full.
+ * Uploads a part. It either stores exactly `bytes` bytes within `ms`, or stores nothing. A slow client may
+ * use all of that time, but we give up on a stalled store much sooner, because the local R2 emulator hangs
+ * when its disk is full.
  */
 export async function putPart(
   store: FileStore,
@@ -140,7 +160,7 @@ export async function putPart(
   });
   const awaitStore = async (step: Promise<void>): Promise<void> => {
     waits.begin("store");
-    // If the store refuses the part, the stream breaks too, but only the store's own error says why.
+    // If the store rejects the part, the stream fails too. Prefer the store's error, which explains why.
     const explained = step.catch((error: unknown) => stored.then(() => Promise.reject(error)));
     await unlessAborted(explained, failure.signal);
     waits.begin("client");
@@ -150,9 +170,10 @@ export async function putPart(
     await unlessAborted(copied, failure.signal);
     await awaitStore(stored);
   } catch (error) {
-    // The broken stream keeps the store from storing a part of the bytes.
+    // Abort the stream so that the store doesn't save a truncated object.
     writer.abort(error).catch(() => undefined);
-    // Once the copy has released the body, the router discards the rest of it, so that the client can read the answer.
+    // Give the copy a moment to release the request body. The router then drains the rest, so that the client
+    // can read our response.
     const late = new Promise((resolve) => setTimeout(resolve, WATCH_MS));
     await Promise.race([copied.catch(() => undefined), late]);
     throw error;
@@ -161,7 +182,10 @@ export async function putPart(
   }
 }
 
-/** The pieces of a range, one for each part. The next is requested while the caller reads one. */
+/**
+ * Yields one stream for each part that overlaps `range`, prefetching the next while the caller reads the
+ * current one.
+ */
 export async function* piecesOf(
   store: FileStore,
   file: StoredFile,
@@ -185,7 +209,8 @@ export async function* piecesOf(
   try {
     for (let piece = await next; piece !== undefined; piece = await next) {
       next = open(++part);
-      // A stream that breaks loses its last bytes. A client that continues just before a lost part must get the reason.
+      // A failed stream loses its last bytes, so a client may resume just before a missing part. Check the
+      // second part before sending anything, so that the client receives a proper error.
       if (part === first + 1) await next;
       else next.catch(() => undefined);
       yield piece;
@@ -195,7 +220,10 @@ export async function* piecesOf(
   }
 }
 
-/** Rejects if the first piece cannot be read. A later failure breaks the stream, and a client continues from there. */
+/**
+ * Streams a byte range of a file. Rejects if the first part can't be read. A later failure aborts the stream,
+ * and the client resumes from there.
+ */
 export async function readRange(store: FileStore, file: StoredFile, range: ByteRange): Promise<Bytes> {
   const pieces = piecesOf(store, file, range);
   const { value: first } = await pieces.next();
@@ -209,7 +237,10 @@ export async function readRange(store: FileStore, file: StoredFile, range: ByteR
   return readable;
 }
 
-/** Looks at the parts of one listing, and the next one. Stores list keys in sorted order. */
+/**
+ * Checks cheaply whether a file is missing a part. We list one page of keys, which stores return in sorted
+ * order, and then try to read the first part that wasn't listed.
+ */
 export async function lacksPart(store: FileStore, { file_id, parts }: StoredFile): Promise<boolean> {
   const keys = parts.map((tag, part) => partKey(file_id, part, tag)).sort();
   const listed = new Set(keys.length > 1 ? await store.list(`files/${file_id}/`) : []);
@@ -220,7 +251,10 @@ export async function lacksPart(store: FileStore, { file_id, parts }: StoredFile
   return found === undefined;
 }
 
-/** Deletes at most {@link KEYS_MAX} objects of a file, including those that no record names. Returns whether none is left. */
+/**
+ * Deletes up to {@link KEYS_MAX} of a file's objects, including any that its record doesn't list. Returns
+ * true if none remain.
+ */
 export async function deleteParts(store: FileStore, file_id: string): Promise<boolean> {
   const prefix = `files/${file_id}/`;
   const keys = await store.list(prefix);

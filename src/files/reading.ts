@@ -1,10 +1,10 @@
-/** Reads a range of a file for its check, across errors of the store. */
+/** Reads a range of a file for hash verification, retrying after store errors. */
 import { PartLost, piecesOf, type StoredFile } from "./parts.ts";
 import type { ByteRange, FileStore, Filled, FillingReader } from "./store.ts";
 
-/** On a host, the replica has the same thread, and waits while a chunk is hashed. */
+/** Limits how long hashing one chunk blocks the thread, which the replica shares on a self-hosted machine. */
 const CHUNK_BYTES = 2 ** 18;
-/** The pauses before each further try, as long as no byte arrives. */
+/** The delays between retries. The sequence restarts whenever data arrives. */
 const PAUSES_MS = [100, 500, 2_000];
 const CHUNK_MS_MAX = 60_000;
 
@@ -18,7 +18,10 @@ function inTime<Value>(work: Promise<Value>): Promise<Value> {
   });
 }
 
-/** The runtime's own chunks are so small that reading them takes longer than hashing. */
+/**
+ * Reads a range without retrying. We fill a large buffer, because the runtime's default chunks are so small
+ * that reading them takes longer than hashing.
+ */
 async function* readOnce(store: FileStore, file: StoredFile, range: ByteRange): AsyncGenerator<Uint8Array> {
   const end = range.offset + range.length;
   let buffer: ArrayBufferLike = new ArrayBuffer(CHUNK_BYTES);
@@ -39,14 +42,18 @@ async function* readOnce(store: FileStore, file: StoredFile, range: ByteRange): 
     } finally {
       if (position !== expected) void reader.cancel().catch(() => undefined);
     }
-    // An answer that was cut would otherwise count as a wrong hash, which discards all parts.
+    // Detect a truncated response. Otherwise, it would look like a hash mismatch, which discards all the
+    // parts.
     if (position < expected) throw new EndedEarly("an object in the file store is shorter than expected");
   }
 }
 
 class EndedEarly extends Error {}
 
-/** Each chunk is overwritten by the next, and none spans two parts. */
+/**
+ * Yields a range in chunks, resuming after store errors. Each chunk is overwritten by the next, and none
+ * spans two parts.
+ */
 export async function* chunksOf(
   store: FileStore,
   file: StoredFile,

@@ -1,6 +1,10 @@
 /**
- * Puts the objects of a backup back. The log may know nothing of them, because their records come later or are deleted meanwhile, so
- * a marker in the store names each. A cleanup deletes only marked objects, because the bucket may be that of an earlier cluster.
+ * Restores a backup's objects to the file store.
+ *
+ * The state machine may have no record of a restored object, because the record hasn't been imported yet or
+ * has since been deleted. So before we upload an object, we list it in a marker under `restoring/`, which
+ * lets the cleanup find orphans. The cleanup deletes only marked objects, because the bucket may also contain
+ * the files of an earlier cluster.
  */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
@@ -8,31 +12,44 @@ import { objectHash } from "./check.ts";
 import { putPart } from "./parts.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
-/** One step of a cleanup fits into the time that a client waits for an answer. */
+/** The number of objects per cleanup request, small enough to finish before the client times out. */
 const NAMES_AT_ONCE = 200;
-/** A Worker has six connections at a time. */
+/** A Worker is limited to six concurrent connections. */
 const CALLS_AT_ONCE = 6;
-/** A marker with this ending lists several names. Any other marker has its one name in its key, as those of release 0.7.0 do. */
+/**
+ * A marker with this suffix lists several objects in its body. Any other marker identifies a single object by
+ * its key, as in release 0.7.0.
+ */
 const LIST = "/list";
 
 export interface BackupObject {
-  /** The key without `files/`, which is the file's id, a slash and the name of the part. */
+  /** The object's key without the `files/` prefix, in the form `FILE_ID/PART`. */
   readonly name: string;
   readonly sha256: string;
   readonly content?: { readonly body: Bytes; readonly bytes: number };
-  /** A record of this cluster names the object and the hash of its file, so other bytes under its key are damage. */
+  /**
+   * Whether this cluster has a record of the object, with a matching file hash. If so, different contents
+   * under its key are corrupt and can be overwritten.
+   */
   readonly is_recorded: boolean;
 }
 
-/** `present` and `written` mean that the object was read from the store, and has the hash. `occupied` means that it keeps other bytes. */
+/**
+ * The result of restoring an object. `present` and `written` both mean that we read it back and verified its
+ * hash. `occupied` means that the key holds different contents, which we left alone.
+ */
 export type ObjectOutcome = "present" | "written" | "lacking" | "occupied" | "damaged";
 
-/** The id is hashed, because keys allow only a few characters. */
+/**
+ * Returns the key prefix for a cluster's markers. We hash the ID because keys have a limited character set.
+ */
 function markerPrefix(cluster_id: string): string {
   return `restoring/${bytesToHex(sha256(utf8ToBytes(cluster_id))).slice(0, 32)}/`;
 }
 
-/** Rejects with the first failure, after all calls have ended. */
+/**
+ * Runs `call` on each item with limited concurrency. If any call fails, rejects once all calls have settled.
+ */
 async function forEach<Item>(items: readonly Item[], call: (item: Item) => Promise<void>): Promise<void> {
   const left = items.values();
   const takeItems = async (): Promise<void> => {
@@ -48,7 +65,7 @@ async function mark(store: FileStore, cluster_id: string, names: readonly string
   await putPart(store, markerPrefix(cluster_id) + key, new Response(text).body as Bytes, text.length);
 }
 
-/** Returns the outcome for each name. */
+/** Writes the objects that are missing or corrupt, and returns each object's outcome by name. */
 export async function restoreObjects(
   store: FileStore,
   cluster_id: string,
@@ -56,7 +73,8 @@ export async function restoreObjects(
 ): Promise<ReadonlyMap<string, ObjectOutcome>> {
   const outcomes = new Map<string, ObjectOutcome>();
   await forEach(objects, async ({ name, sha256, is_recorded }) => {
-    // An object that cannot be read is damaged too. If the whole store fails, so does the write.
+    // Treat a recorded but unreadable object as corrupt. If the entire store is down, the write below will
+    // fail anyway.
     const present = await objectHash(store, `files/${name}`).catch((error: unknown) => {
       if (!is_recorded) throw error;
     });
@@ -87,7 +105,10 @@ export interface Marked {
   readonly names: readonly string[];
 }
 
-/** Returns some objects that this cluster has restored. `markers` is empty only if no marker is left. */
+/**
+ * Returns the next batch of objects that this cluster has restored. `markers` is empty only if no markers
+ * remain.
+ */
 export async function markedObjects(store: FileStore, cluster_id: string): Promise<Marked> {
   const prefix = markerPrefix(cluster_id);
   const [markers, names]: [string[], string[]] = [[], []];
@@ -100,7 +121,9 @@ export async function markedObjects(store: FileStore, cluster_id: string): Promi
   return { markers, names };
 }
 
-/** The markers go last, so that an interrupted cleanup can be repeated. */
+/**
+ * Deletes the unused objects, and then the markers. This order makes an interrupted cleanup safe to retry.
+ */
 export async function unmarkObjects(
   store: FileStore,
   { markers }: Marked,

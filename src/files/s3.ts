@@ -1,4 +1,4 @@
-/** A bucket of any service with the API of S3. */
+/** A file store backed by any S3-compatible bucket. */
 
 import { AwsV4Signer } from "aws4fetch";
 import type { S3Settings } from "../config/file-store.ts";
@@ -6,9 +6,9 @@ import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { log } from "../telemetry/log.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
-/** How long the store may take to begin its answer to a request without a body. */
+/** How long to wait for the response headers of a request that has no body. */
 const ANSWER_MS = 30_000;
-/** Objects are deleted singly, because services disagree on the checksum that a request for several objects needs. */
+/** We delete objects individually, because providers disagree about which checksum a bulk delete requires. */
 const DELETES_AT_ONCE = 2;
 const KEEPS_VERSIONS =
   "the bucket has versioning enabled, so deleted files are only hidden. Make sure that a lifecycle rule expires noncurrent versions";
@@ -23,7 +23,10 @@ function elements(xml: string, name: string): readonly string[] {
   return Array.from(xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, "g")), ([, text = ""]) => text);
 }
 
-/** A bucket that no longer makes versions adds a marker too, with the id `null`. */
+/**
+ * Whether a DELETE only hid the object, because the bucket is versioned. A bucket with versioning suspended
+ * also adds a delete marker, but its version ID is `null`.
+ */
 function isOnlyHidden({ headers }: Response): boolean {
   return headers.get("x-amz-delete-marker") === "true" && headers.get("x-amz-version-id") !== "null";
 }
@@ -39,7 +42,7 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
 
   let has_warned = false;
 
-  /** Returns undefined if there is no such object. */
+  /** Signs and sends a request. Returns undefined if the object doesn't exist. */
   async function send(path: string, { body, ...request }: S3Request): Promise<Response | undefined> {
     const { method, headers } = await new AwsV4Signer({ ...signing, ...request, url: url + path }).sign();
     const late = new AbortController();
@@ -48,14 +51,14 @@ export function s3Store({ url, region, accessKeyId, secretAccessKey, network }: 
     const init = { method, headers, body: body ?? null, redirect: "manual", signal: late.signal } as const;
     const response = await (network ?? globalThis).fetch(url + path, init).finally(() => timer.stop());
     if (response.ok) return response;
-    // Only the code of an error is passed on, because the rest can quote the access key.
+    // Report only the error code, because the rest of the response may contain the access key.
     const [code = ""] = elements(await response.text(), "Code");
     if (code === "NoSuchKey" && method !== "PUT") return undefined;
     throw new Error(`the S3 ${method} request failed with ${response.status} ${code.slice(0, 64)}`);
   }
 
   return {
-    // The link may be slow, and the buffers of the connection hide its progress.
+    // Allow extra time, because the link may be slow and socket buffers hide its progress.
     stall_ms: 4 * ANSWER_MS,
     async put(key, body) {
       const headers = { "content-type": "application/octet-stream" };

@@ -1,22 +1,26 @@
 /**
- * Finds out whether hosts have the same file store. Addresses prove nothing: one bucket can have several, and one address on loopback
- * can lead to several buckets. So one host writes a probe, a small object with a random name, and the others look for it.
+ * Checks whether all hosts use the same file store. Comparing URLs isn't enough: one bucket can have several
+ * URLs, and the same loopback URL can lead to a different bucket on each host. Instead, one host writes a
+ * probe, a small object with a random name, and the others look for it.
  */
 import type { Configuration } from "../config/configuration.ts";
 import { LazyTimer } from "../runtime/lazy-timer.ts";
 import { fileStoreOf } from "./index.ts";
 import type { Bytes, FileStore } from "./store.ts";
 
-/** The id of a probe. Null if the host that asks has no bucket. */
+/** A probe's ID, or null if the requesting host has no bucket. */
 export type Probe = string | null;
 
-/** What a host says of its store. Only `same` means that it has found the probe, and can write beside it. */
+/**
+ * A host's result of looking for the probe. `same` means that it found the probe and can also write to that
+ * bucket.
+ */
 export type StoreFinding =
   | { readonly type: "same" | "other" | "none" }
   | { readonly type: "fails"; readonly error: string };
 
 const STORE_MS = 3_000;
-/** The time that a host has for its finding. */
+/** How long to wait for a host to report its result. */
 export const FINDING_MS = STORE_MS + 1_000;
 const PROBE = /^[0-9a-f-]{36}$/;
 const ERROR_LENGTH_MAX = 200;
@@ -25,12 +29,12 @@ const REMEDY =
 
 type Settings = Pick<Configuration, "file_store">;
 
-/** A disk is no store of a cluster with several hosts. */
+/** Returns the configured bucket. A disk store doesn't count, because hosts can't share it. */
 function bucketOf(settings: Settings): FileStore | undefined {
   return settings.file_store && "disk" in settings.file_store ? undefined : fileStoreOf(settings);
 }
 
-/** A policy of the bucket may allow only the prefix of files. */
+/** Returns a probe's key. It is under `files/`, because the bucket's policy may only allow that prefix. */
 const keyOf = (probe: string): string => `files/probe-${probe}/0`;
 
 function write(bucket: FileStore, key: string): Promise<void> {
@@ -69,7 +73,7 @@ async function lookFor(bucket: FileStore, probe: string): Promise<StoreFinding> 
   return SAME;
 }
 
-/** Never rejects. */
+/** Looks for another host's probe in this host's bucket. Never rejects: errors are returned as `fails`. */
 export async function findProbe(settings: Settings, probe: Probe): Promise<StoreFinding> {
   const bucket = bucketOf(settings);
   if (bucket === undefined) return { type: "none" };
@@ -91,7 +95,7 @@ function differenceOf(own: string, probe: Probe, name: string, finding?: StoreFi
   }
 }
 
-/** Each entry is a clause that names one host. */
+/** The problems found, each as a clause about one host, ready for use in a message. */
 export interface StoreComparison {
   /** The hosts whose bucket is unreachable or rejects requests. */
   readonly outages: readonly string[];
@@ -100,9 +104,12 @@ export interface StoreComparison {
 }
 
 /**
- * Tests the store of `own`, and compares it with those of `others`.
- * @param ask returns undefined for a host that tells nothing, as those up to release 0.7.0
- * @param excuses_outage if the bucket of `own` fails, only a host without any bucket counts as different
+ * Tests the store of the host `own`, and compares it with the stores of `others`.
+ *
+ * @param ask Asks a host to look for the probe. Returns undefined if the host reports nothing, as in releases
+ *   up to 0.7.0.
+ * @param excuses_outage If true and our own bucket is failing, report only the hosts that have no bucket at
+ *   all.
  */
 export async function compareStores(
   settings: Settings,

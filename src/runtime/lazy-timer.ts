@@ -1,15 +1,20 @@
 /**
- * A timer that can be stopped and set again without `clearTimeout`. workerd keeps 256 bytes for each cleared timer until its request
- * or Durable Object ends, and a replica runs for months. So the runtime's timers always fire here: they are short, and a later
- * deadline uses one that is already running.
+ * A timer that can be stopped and reset without calling `clearTimeout`.
+ *
+ * workerd leaks 256 bytes per cleared timer until the request or Durable Object ends, and a replica runs for
+ * months. So we always let native timers fire. We keep them short, and reuse a running one when the deadline
+ * moves later.
  */
 
-/** After `stop`, a timer of the runtime keeps the object in memory for at most this time. */
+/**
+ * The maximum duration of a native timer, which limits how long one can keep the Durable Object in memory
+ * after `stop`.
+ */
 export const SLICE_MS = 1_000;
 
 export class LazyTimer {
   readonly #run: () => void;
-  /** When the runtime's timers fire. */
+  /** The times at which the pending native timers will fire. */
   readonly #running = new Set<number>();
   #wanted: { readonly since: number; readonly due: number } | undefined;
 
@@ -21,7 +26,7 @@ export class LazyTimer {
     return this.#wanted !== undefined;
   }
 
-  /** Replaces the deadline. */
+  /** Schedules the callback to run in `ms`, replacing any previous deadline. */
   set(ms: number): void {
     const now = Date.now();
     this.#wanted = { since: now, due: now + ms };
@@ -40,9 +45,10 @@ export class LazyTimer {
     this.#running.delete(at);
     if (this.#wanted === undefined) return;
     const { since, due } = this.#wanted;
-    // This timer is from before the clock was set back, and the deadline has another one.
+    // This timer was started before the clock was set back. A newer timer covers the current deadline.
     if (at > since + SLICE_MS) return;
-    // A step of the wall clock must not end a long wait, so a timer counts as late by one slice at most.
+    // A forward jump of the clock must not cut a long wait short, so assume that this timer fired at most one
+    // slice late.
     const earliest = Math.max(at, since);
     const left_ms = due - Math.min(Math.max(earliest, Date.now()), earliest + SLICE_MS);
     this.#wanted = undefined;

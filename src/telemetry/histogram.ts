@@ -1,6 +1,6 @@
 /** A Prometheus histogram of durations. */
 
-/** Upper bounds in ms, for durations of requests. */
+/** The default bucket bounds, suitable for request durations. */
 const REQUEST_BOUNDS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000] as const;
 
 export class Histogram {
@@ -19,7 +19,10 @@ export class Histogram {
     this.#sum_ms = sum_ms;
   }
 
-  /** The values in the form that the constructor takes. Those of two histograms can be added. */
+  /**
+   * The histogram's state, in the form that the constructor accepts. Add two of these element by element to
+   * merge them.
+   */
   get values(): readonly number[] {
     return [this.#count, this.#sum_ms, ...this.#counts];
   }

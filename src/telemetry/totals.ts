@@ -2,10 +2,15 @@
 import { Histogram } from "./histogram.ts";
 import type { Labels } from "./prometheus.ts";
 
-/** A counter has one value, a histogram has {@link Histogram.values}. */
+/**
+ * One time series. `values` is a single number for a counter, or {@link Histogram.values} for a histogram.
+ */
 export type Series = readonly [name: string, labels: Labels, values: readonly number[]];
 
-/** A series takes at most 400 bytes, so this many fit into one row. Those that have not grown for the longest time make room. */
+/**
+ * A series takes at most 400 bytes, so this many fit in one database row. Beyond that, we evict the least
+ * recently updated.
+ */
 const SERIES_MAX = 1_000;
 
 export class Totals {
@@ -24,7 +29,7 @@ export class Totals {
       const key = name + JSON.stringify(labels);
       const known = this.#series.get(key)?.[2];
       this.#series.delete(key);
-      // A release with other buckets begins at zero.
+      // If a new release has changed the number of buckets, restart the series from zero.
       const sums =
         known?.length === values.length ? values.map((value, at) => value + (known[at] ?? 0)) : values;
       this.#series.set(key, [name, labels, sums]);
