@@ -22,7 +22,8 @@ func clientOf(t *testing.T, address string) *Client {
 	return client
 }
 
-// clientWithDeadConnections has idle connections that get no more answers, as after a NAT has forgotten them. New ones work.
+// clientWithDeadConnections returns a client whose idle connections never respond, as if a NAT had dropped them. New
+// connections still work.
 func clientWithDeadConnections(t *testing.T) *Client {
 	const count = 8
 	var dead sync.Map

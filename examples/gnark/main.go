@@ -1,7 +1,7 @@
 // A gnark prover for Troika's pool. To prove your own circuit, replace Factors, input and assignmentOf.
 //
 //	prover setup          writes circuit.r1cs, circuit.pk and circuit.vk
-//	prover serve R1CS PK  loads the key once, and makes a proof for each task of the pool
+//	prover serve R1CS PK  loads the key once, and proves each task that the pool sends
 package main
 
 import (
@@ -25,7 +25,7 @@ import (
 
 const curve = ecc.BN254
 
-// Factors says that the prover knows two numbers with this product and this sum.
+// Factors is a circuit that proves knowledge of two numbers with a given product and sum.
 type Factors struct {
 	Product frontend.Variable `gnark:",public"`
 	Sum     frontend.Variable `gnark:",public"`
@@ -38,10 +38,10 @@ func (c *Factors) Define(api frontend.API) error {
 	return nil
 }
 
-// input is the input of a task. A json.Number keeps all digits, with or without quotes.
+// input is a task's input. json.Number preserves full precision, and accepts both numbers and numeric strings.
 type input struct{ Product, A, B json.Number }
 
-// assignmentOf computes Sum too, because gnark computes no outputs.
+// assignmentOf builds the circuit's assignment. It has to compute Sum, because gnark doesn't compute outputs.
 func assignmentOf(input input) (*Factors, error) {
 	product, hasProduct := new(big.Int).SetString(input.Product.String(), 10)
 	a, hasA := new(big.Int).SetString(input.A.String(), 10)
@@ -74,7 +74,7 @@ func (p prover) prove(job troika.Job[input]) error {
 	proof, err := groth16.Prove(p.system, p.key, witness)
 	var unsatisfied *bn254.UnsatisfiedConstraintError
 	if errors.As(err, &unsatisfied) {
-		// gnark's own message quotes secret values, and clients can read this one.
+		// Clients can read this message, so don't use gnark's, which quotes private values.
 		return fmt.Errorf("%w: constraint %d is not satisfied", troika.ErrNoProof, unsatisfied.CID)
 	}
 	if err != nil {
@@ -87,7 +87,7 @@ func (p prover) prove(job troika.Job[input]) error {
 	return errors.Join(write(job.Proof, proof), write(job.Public, public))
 }
 
-// setup is for trying things out: a machine that has run it could forge proofs.
+// setup generates keys for testing only. The machine that runs it could forge proofs.
 func setup() error {
 	system, err := frontend.Compile(curve.ScalarField(), r1cs.NewBuilder, &Factors{})
 	if err != nil {

@@ -25,19 +25,19 @@ def log(text: str) -> None:
 
 
 class InputError(Exception):
-    """The input has no proof, so no worker should try again."""
+    """The input can't be proved, so no worker should retry the task."""
 
 
 class Attempt:
-    """What the prover shares with the thread that sends heartbeats."""
+    """State shared between the prover and the heartbeat thread."""
 
     def __init__(self, lease: dict):
         self.lease = lease
-        # From 0 to 1.
+        # The prover's progress, from 0 to 1.
         self.progress: float | None = None
-        # Set when the task was cancelled or has gone to another worker.
+        # Set when the task is canceled or reassigned to another worker.
         self.stop = threading.Event()
-        # Identifies the cluster that last confirmed the lease. A restored cluster has another id.
+        # Identifies the cluster that last confirmed the lease. The ID changes when a cluster is restored.
         self.founding_id = None
         self.result: Any = None
         self.duration_ms: int | None = None
@@ -45,7 +45,10 @@ class Attempt:
 
 
 def factorize(attempt: Attempt):
-    """Returns bytes for an external circuit, {"proof": …, "public_inputs": […]} for others, and None after a stop."""
+    """A stand-in for your prover.
+
+    Return bytes for an external circuit, {"proof": …, "public_inputs": […]} for any other, or None if asked to stop.
+    """
     n = attempt.lease["input"].get("n")
     if not isinstance(n, int) or n < 2 or "files" in attempt.lease:
         raise InputError("the task must have a whole number n from 2 on, and no files")
@@ -63,10 +66,10 @@ def factorize(attempt: Attempt):
 
 
 def failure_of(error: Exception) -> dict:
-    """Says whose fault it was. Only the task's own failures spend its attempts."""
+    """Classifies an exception for the cluster. Only failures caused by the task count toward `max_attempts`."""
     if isinstance(error, InputError):
         return {"error_code": "invalid-input", "message": str(error), "retryable": False}
-    # Everyone who may read the task sees this, so keep secret inputs out of your exceptions.
+    # Anyone who can read the task sees this message, so keep private inputs out of your exceptions.
     message = traceback.format_exc()
     if isinstance(error, MemoryError):
         return {"error_code": "out-of-memory", "message": message, "cause": "machine", "lacks": "memory"}
@@ -78,7 +81,7 @@ def failure_of(error: Exception) -> dict:
 
 
 def patiently(action, *args, **options):
-    """The client gives up in an outage, but a worker must keep its result until Troika itself answers."""
+    """Retries until Troika responds. The client gives up during a long outage, but a worker mustn't lose its result."""
     while True:
         try:
             return action(*args, **options)
@@ -99,18 +102,19 @@ class Worker:
         self.worker_id = f"python-{uuid.uuid4().hex[:8]}"
         self.boot_id = str(uuid.uuid4())
         self.path = f"/api/v1/workers/{self.worker_id}"
-        # The attempts whose results wait for a restored cluster, by task.
+        # Results that we couldn't deliver yet because the cluster is being restored, keyed by task ID.
         self.kept: dict[str, Attempt] = {}
 
     def register(self) -> None:
-        # A prover with a key of its own should announce a fixed hash, so that it gets no tasks for another key.
+        # If your prover has its own copy of the key, hardcode its hash here so that you never receive tasks for a
+        # different key.
         vk_hash = call("GET", f"/api/v1/circuits/{self.circuit}")["vk_hash"]
         registration = {
             "worker_id": self.worker_id,
             "boot_id": self.boot_id,
             "max_concurrent_tasks": 1,
             "circuits": [{"name": self.circuit, "vk_hash": vk_hash}],
-            # External circuits need it, because their results are files.
+            # Required for external circuits, because their results are files.
             "capabilities": ["files"],
         }
         answer = call("POST", "/api/v1/workers", registration)
@@ -120,7 +124,7 @@ class Worker:
         log(f"registered {self.worker_id}")
 
     def register_again(self) -> None:
-        """A restored cluster knows the circuit only after the import of the backup."""
+        """Retries registration until it succeeds. A restored cluster has no circuits until the backup is imported."""
         while True:
             try:
                 return self.register()
@@ -131,7 +135,7 @@ class Worker:
                 time.sleep(self.heartbeat_s)
 
     def ask(self, what: str, body: dict, **options) -> dict:
-        """Sends a pull or a heartbeat. The cluster forgets a worker after a long silence, and in a restore."""
+        """Sends a pull or heartbeat, and re-registers if the cluster forgot us after a long absence or a restore."""
         while True:
             try:
                 return call("POST", f"{self.path}/{what}", {"boot_id": self.boot_id, **body}, **options)
@@ -146,13 +150,14 @@ class Worker:
             try:
                 answer = self.ask("heartbeat", {"leases": [lease]}, once=True)
             except (Unavailable, Refused):
-                # The proof goes on. Its result counts unless another worker is faster.
+                # Keep proving. The result is still accepted unless another worker finishes first.
                 done.wait(min(self.heartbeat_s, 1))
                 continue
             directive, founding_id = answer["leases"][0]["directive"], answer.get("founding_id")
             if directive == "continue":
                 attempt.founding_id = founding_id
-            # A restored cluster says `lost` of a lease that it has not imported, and its task may need the result.
+            # Ignore `lost` from a restored cluster. It may not have imported the lease yet, and may still need the
+            # result.
             elif directive == "cancel" or founding_id == attempt.founding_id:
                 attempt.stop.set()
                 return
@@ -212,7 +217,7 @@ class Worker:
                 for task_id, attempt in list(self.kept.items()):
                     log(f"{self.deliver(attempt)} {task_id}")
         finally:
-            # The task goes to another worker at once, and spends no attempt.
+            # Deregister, so that any current task is reassigned immediately without using up an attempt.
             with suppress(Refused, Unavailable):
                 call("DELETE", self.path, once=True)
 

@@ -22,7 +22,7 @@ def eventually(condition: Callable[[], bool], what: str) -> None:
 
 
 def free_ports(count: int) -> int:
-    """Returns the first of `count` free ports. They lie below those that the system gives to outgoing connections."""
+    """Finds `count` consecutive free ports below the ephemeral range, and returns the first."""
     while True:
         first = randrange(10_000, 20_000)
         with suppress(OSError), ExitStack() as sockets:
@@ -35,7 +35,7 @@ class Server:
     def __init__(self, command: list[str], port: int, ready_path: str, variables: dict[str, str]) -> None:
         self.url = f"http://127.0.0.1:{port}"
         self._command, self._ready_path = [*command, "--port", str(port)], ready_path
-        # The variables of a real cluster must not reach a test.
+        # Drop any TROIKA_ variables, so that tests can't accidentally use a real cluster.
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("TROIKA_")}
         self._variables = inherited | variables
 

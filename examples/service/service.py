@@ -1,4 +1,4 @@
-"""Takes requests for proofs, and collects the results. No restart of this service or of the cluster loses one."""
+"""A web service that accepts proof requests and stores the results, surviving restarts of itself and the cluster."""
 
 import asyncio
 import json
@@ -29,13 +29,13 @@ async def collect() -> None:
                 try:
                     result = await ended.result().read() if status == "completed" else None
                 except troika.Refused as error:
-                    # After a restore without its files, no retry brings the result back.
+                    # If the cluster was restored without its files, the result is gone and retrying won't help.
                     if error.code != "file-lost":
                         raise
                     status = "lost"
                 db.execute("UPDATE proofs SET status = ?, result = ? WHERE id = ?", (status, result, ended.id))
         except Exception:
-            # The wait outlasts outages by itself. This is for a revoked token or a full disk.
+            # `wait_many` already retries through outages. This handles errors such as a revoked token or a full disk.
             logging.exception("collecting has failed, and starts again")
             await asyncio.sleep(5)
 
@@ -57,12 +57,12 @@ class Order(BaseModel):
 
 @app.post("/proofs", status_code=202)
 async def order_proof(order: Order) -> dict[str, str]:
-    """A caller that gets no 202 repeats its request, and the cluster then finds the task that it already has."""
+    """Submits a task. Callers can safely retry, because the cluster deduplicates identical tasks."""
     try:
         task = await client.submit("preimage", {"preimage": order.preimage}, name=order.name)
     except troika.Error as error:
         raise HTTPException(422 if error.status in (400, 422) else 503, error.code) from error
-    # A task that has failed earlier may have been retried since.
+    # Reopen an existing row, because a task that failed earlier may have been retried since.
     reopen = "ON CONFLICT (id) DO UPDATE SET status = 'open' WHERE status != 'completed'"
     db.execute(f"INSERT INTO proofs VALUES (?, 'open', NULL) {reopen}", (task.id,))
     waits.add(task)

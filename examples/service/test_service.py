@@ -1,4 +1,4 @@
-"""Run these with `pytest`. Pausing the circuit keeps tasks open, so that a restart meets them for certain."""
+"""Run these with `pytest`. The tests pause the circuit, so that tasks are guaranteed to be pending during a restart."""
 
 from typing import Any
 
@@ -51,7 +51,7 @@ def test_what_ends_while_the_service_is_down_is_collected(cluster: Server, servi
     assert collected(service, proved)["result"]["proof"] == proof
     assert collected(service, cancelled) == {"status": "cancelled", "result": None}
 
-    # The caller can order a cancelled proof again, and a repeated order finds the first.
+    # A canceled proof can be ordered again, and a duplicate order returns the original task.
     assert collected(service, order(service, 5))["status"] == "completed"
     assert order(service, 4) == proved
     assert [task["task_id"] for task in client.list(name="order 4")] == [proved]

@@ -3,17 +3,17 @@
     client = troika.Client.from_env()
     result = client.submit("preimage", {"preimage": ["7", "8"]}).wait()
 
-Each of these names has its own help, as in `help(troika.Client)`:
+For details on any of these names, use `help`, as in `help(troika.Client)`:
 
-    Client, AsyncClient      submit, find and wait for tasks, without and with asyncio
-    Options, Request         the options of a task, and an item of a batch
-    Filters                  the conditions of `list`
-    Task, Result             a task in the cluster, and a completed one
-    Waits, Ended             what `wait_many` returns, and what its loop yields
-    Error                    the base of Refused, Unavailable, TaskFailed and BatchError
-    serve, Job, Expect       make a function a prover of the pool
+    Client, AsyncClient      blocking and asyncio clients that submit, list and wait for tasks
+    Options, Request         a task's options, and one item in a batch
+    Filters                  the filters that `list` accepts
+    Task, Result             a submitted task, and its result
+    Waits, Ended             the iterable that `wait_many` returns, and its items
+    Error                    the base class of Refused, Unavailable, TaskFailed and BatchError
+    serve, Job, Expect       run a function as a prover in a pool
     NoProof, MachineError, TransientError, OtherProgram
-                             the failures that a prover can raise
+                             the exceptions that a prover can raise
 
 AsyncClient returns AsyncTask, AsyncResult, AsyncWaits and AsyncEnded.
 """

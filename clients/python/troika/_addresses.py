@@ -1,4 +1,4 @@
-"""The addresses of a cluster, and the proxy through which each is reached."""
+"""Parses a cluster's addresses, and selects the proxy for each."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from urllib.parse import SplitResult, urlsplit
 @dataclass(frozen=True)
 class Address:
     url: str
-    # It can contain a password.
+    # Hidden from repr, because a proxy URL can contain a password.
     proxy: str | None = field(repr=False)
 
     @property
@@ -26,7 +26,7 @@ class Address:
 
     @property
     def proxy_note(self) -> str:
-        """The end of an error's message."""
+        """A suffix for error messages that identifies the proxy, if there is one."""
         return f" (through the proxy {urlsplit(self.proxy).netloc.rpartition('@')[2]})" if self.proxy else ""
 
 
@@ -78,7 +78,7 @@ def _is_loopback(host: str) -> bool:
 
 
 def _is_in_ranges(host: str, no_proxy: str) -> bool:
-    """The standard library compares only names, but NO_PROXY often has ranges such as 10.0.0.0/8."""
+    """Whether `host` is in a NO_PROXY range such as 10.0.0.0/8. The standard library only compares names."""
     ip = _ip_of(host)
     for entry in no_proxy.split(","):
         with suppress(ValueError):

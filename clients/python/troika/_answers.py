@@ -1,6 +1,6 @@
-"""Tells Troika's answers from those of a proxy, a gateway or a login page.
+"""Distinguishes Troika's responses from those of a proxy, gateway or login page.
 
-Gateways also send `X-Request-ID`, so the body decides wherever there is one.
+We go by the body whenever there is one, because gateways also send `X-Request-ID`.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ SHOWN_CHARACTERS_MAX = 200
 
 
 class Foreign(Exception):
-    """The answer is not one that Troika gives to this request. The message, if any, says what is wrong with it."""
+    """The response isn't what Troika would send for this request. The optional message explains why."""
 
 
-# Returns the value of an answer with a status of 2xx, or raises `Foreign`.
+# A reader parses a 2xx response, or raises `Foreign` if it didn't come from Troika.
 Reader = Callable[[Answer], Any]
 
 
 def value_of(address: Address, answer: Answer, read: Reader, token: str | None) -> Any:
-    """Raises Troika's error, or `unexpected-answer`."""
+    """Parses a successful response with `read`. Otherwise, raises Troika's error or `unexpected-answer`."""
     try:
         if answer.status < 300:
             return read(answer)
@@ -40,17 +40,17 @@ def value_of(address: Address, answer: Answer, read: Reader, token: str | None) 
             f"{address.url} returned HTTP {answer.status}, but not from Troika (check the address and any proxy): "
             f"{shown}{address.proxy_note}"
         )
-        # Some proxies answer 404 while they have no host.
+        # Some proxies return 404 while they have no backend available.
         retryable = answer.status in (404, 408, 429) or answer.status >= 499
         raise Unavailable("unexpected-answer", message, answer.status, retryable) from None
     raise error_from(problem)
 
 
 def asked_pause(error: Error, answer: Answer) -> float:
-    """The seconds of `Retry-After`, where they count.
+    """Returns the `Retry-After` delay in seconds, or 0 if we should ignore it.
 
-    Troika's other errors ask for a second, but an election takes less. Cloudflare's pages for 502 and 504 ask for
-    minutes, however short the outage is.
+    We only honor it for overload and rate limits. Troika's other errors ask for a full second, but a leader election
+    takes less. Cloudflare's 502 and 504 pages ask for minutes, even for a brief outage.
     """
     if error.code == "unexpected-answer":
         counts = answer.status in (429, 503)
@@ -87,7 +87,7 @@ def read_no_content(answer: Answer) -> None:
 
 
 def file_range(span: range) -> Reader:
-    """The reader returns the bytes from the start of the range. They are fewer if the transfer has broken off."""
+    """Returns a reader for a byte range. If the transfer was interrupted, it returns the bytes that arrived."""
 
     def read(answer: Answer) -> bytes:
         if not _is_file(answer.headers) or not answer.body:
@@ -100,7 +100,7 @@ def file_range(span: range) -> Reader:
 
 
 def any_route(method: str) -> Reader:
-    """The reader returns JSON, the bytes of another type, or None."""
+    """Returns a reader for any route. It produces parsed JSON, bytes for other content types, or None if empty."""
 
     def read(answer: Answer) -> Any:
         media_type = answer.headers.get("content-type", "").partition(";")[0].strip().lower()
@@ -124,19 +124,19 @@ def _json_of(answer: Answer) -> Any:
 
 
 def _is_file(headers: Mapping[str, str]) -> bool:
-    """The ETag of a file is its SHA-256. A proxy may add `W/`."""
+    """Recognizes a file download by the SHA-256 in its ETag, which a proxy may prefix with `W/`."""
     return re.search(r"[0-9a-f]{64}", headers.get("etag", "")) is not None
 
 
 def _summary_of(answer: Answer, token: str | None) -> str:
     text = answer.body[: 64 * 2**10].decode(errors="replace")
     if 300 <= answer.status < 400 and "location" in answer.headers:
-        # The query of a login page can contain a token.
+        # Drop the query string, because a login URL may contain a credential.
         text = f"a redirect to {answer.headers['location'].partition('?')[0]}"
     elif title := re.search(r"(?i)<title[^<>]*>([^<]+)</title>", text):
         text = title[1]
     if token:
-        # Some error pages repeat the headers of the request.
+        # Redact the token, because an error page may echo the request's headers.
         text = text.replace(token, "[token]")
     printable = "".join(character if character.isprintable() else " " for character in text)
     return " ".join(printable.split())[:SHOWN_CHARACTERS_MAX] or "an empty body"

@@ -1,4 +1,4 @@
-"""The client for asyncio. `_client.py` has the same methods, and the modules below both have all the rules."""
+"""The asyncio client. Like `_client.py`, it is a thin wrapper around logic that both clients share."""
 
 from __future__ import annotations
 
@@ -26,30 +26,35 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class AsyncResult(BaseResult):
-    """A completed task. `task` has all its fields."""
+    """The result of a completed task. `task` contains all the task's fields."""
 
     _client: AsyncClient = field(repr=False, compare=False)
     task: Mapping[str, Any]
 
     async def save(self, path: str | os.PathLike[str]) -> None:
-        """Saves a result that is a file, and checks its hash. Any other becomes JSON with the proof and its signals."""
+        """Saves the result to `path`.
+
+        If the result is a file, it is downloaded and its hash is verified. Otherwise, the proof and its public signals
+        are written as JSON.
+        """
         await self._client._files.save(self._content(), path)
 
     async def read(self) -> bytes:
-        """Returns the bytes that `save` writes, and does not use the disk."""
+        """Returns the bytes that `save` would write, without writing anything to disk."""
         content = self._content()
         return content if isinstance(content, bytes) else await self._client.read(content)
 
     async def calldata(self) -> list[Any]:
-        """Returns the arguments of the circuit's verifier contract, as web3.py takes them. It sends a request."""
+        """Fetches the arguments for the circuit's verifier contract, ready to pass to web3.py."""
         return await self._client._tasks.calldata(self.id)
 
 
 @dataclass(frozen=True)
 class AsyncTask(BaseTask):
-    """A task in the cluster. It goes on without this program, and `AsyncClient.task(id)` finds it again.
+    """A handle to a submitted task.
 
-    `existed` is true if the submission that returned it has found a task with the same content.
+    The task keeps running if your program exits, and you can get a new handle with `AsyncClient.task(id)`. `existed` is
+    true if the submission matched an identical, existing task.
     """
 
     _client: AsyncClient = field(repr=False, compare=False)
@@ -57,45 +62,54 @@ class AsyncTask(BaseTask):
     existed: bool = field(default=False, repr=False, compare=False)
 
     async def get(self) -> dict[str, Any]:
-        """Returns its current fields, such as `status`, `progress` and `waiting`."""
+        """Fetches the task's current fields, such as `status`, `progress` and `waiting`."""
         return await self._client._tasks.get(self.id)
 
     async def wait(self, timeout: float | None = None) -> AsyncResult:
-        """Waits for the result, also through outages. With a timeout of 0, it asks once.
+        """Waits for the task's result, retrying through outages. A timeout of 0 checks once without waiting.
 
         Raises:
-            TaskFailed: The task has failed, was cancelled or has expired.
-            TimeoutError: `timeout` seconds have passed, or two more if the cluster is silent. The task goes on.
+            TaskFailed: The task failed, was canceled or expired.
+            TimeoutError: The task didn't finish within `timeout` seconds. This doesn't cancel the task, and may take
+                two extra seconds if the cluster is unresponsive.
         """
         return AsyncResult(self._client, await self._client._tasks.wait(self.id, timeout))
 
     async def cancel(self) -> None:
-        """Ends the task, and stops its prover."""
+        """Cancels the task and stops its prover."""
         await self._client._tasks.cancel(self.id)
 
     async def retry(self) -> None:
-        """Queues a task again that has failed, was cancelled or has expired."""
+        """Requeues a failed, canceled or expired task."""
         await self._client._tasks.retry(self.id)
 
     async def delete(self) -> None:
-        """Deletes a task that has ended, with its input and result."""
+        """Deletes a finished task, including its input and result."""
         await self._client._tasks.delete(self.id)
 
 
 @dataclass(frozen=True)
 class AsyncEnded(BaseEnded):
-    """A task that `wait_many` has seen end. `task` has all its fields."""
+    """A finished task, as yielded by `wait_many`. `task` contains all its fields."""
 
     _client: AsyncClient = field(repr=False, compare=False)
     task: Mapping[str, Any]
 
     def result(self) -> AsyncResult:
-        """Sends no request. Raises `TaskFailed` if the task has no result, and `Refused` if it does not exist."""
+        """Returns the task's result, without contacting the cluster.
+
+        Raises:
+            TaskFailed: The task failed, was canceled or expired.
+            Refused: The task doesn't exist.
+        """
         return AsyncResult(self._client, self._completed())
 
 
 class _ResumingIterator(AsyncIterator[AsyncEnded]):
-    """An exception finishes a generator, which would report the end of the wait after a timeout of `wait_for`."""
+    """Restarts its generator after a cancellation or error.
+
+    An exception exhausts a generator, so after an `asyncio.wait_for` timeout, it would look as if no tasks were left.
+    """
 
     def __init__(self, start: Callable[[], AsyncGenerator[AsyncEnded, None]]) -> None:
         self._start, self._generator = start, start()
@@ -112,7 +126,10 @@ class _ResumingIterator(AsyncIterator[AsyncEnded]):
 
 
 class AsyncWaits(BaseWaits):
-    """A wait for many tasks, for one loop at a time. After `break` or an error, a new loop continues with the rest."""
+    """An iterable that yields tasks as they finish.
+
+    Use it in only one loop at a time. After a `break` or an error, iterate again to get the remaining tasks.
+    """
 
     def __init__(self, client: AsyncClient, waits: ManyWaits) -> None:
         self._client, self._waits = client, waits
@@ -129,13 +146,13 @@ class AsyncWaits(BaseWaits):
 
 
 class AsyncClient(BaseClient):
-    """`Client` for asyncio. Cancelling a call ends its requests, and leaves the task in the cluster as it is.
+    """The asyncio version of `Client`. Canceling a call aborts its requests, but doesn't cancel the cluster's task.
 
     Args:
-        url: One or more addresses, in a list or separated by commas.
-        token: The token, or a function that is asked for each request.
-        ca_file: Certificate authorities in PEM format, which are trusted beside those of the system.
-        retry_for: For how many seconds a request is repeated after its first failure.
+        url: One or more cluster addresses, as a list or a comma-separated string.
+        token: The API token, or a function that returns it and is called for each request.
+        ca_file: A PEM file with CA certificates to trust, in addition to the system's.
+        retry_for: How many seconds to keep retrying a request after its first failure.
     """
 
     def _connect(self, addresses: Sequence[Address], tls: ssl.SSLContext) -> tuple[Runtime, Http]:
@@ -146,39 +163,40 @@ class AsyncClient(BaseClient):
     async def submit(
         self, circuit: str, input: Mapping[str, Any] | None = None, **options: Unpack[Options]
     ) -> AsyncTask:
-        """Uploads the task's files and submits it. If a task with the same content exists, that one is returned."""
+        """Uploads a task's files and submits it. If an identical task already exists, returns that one instead."""
         accepted = await self._submitter.submit(circuit, input, options)
         return AsyncTask(self, accepted.id, accepted.existed)
 
     async def batch(
         self, circuit: str, inputs: Iterable[Mapping[str, Any] | Request], **options: Unpack[Options]
     ) -> builtins.list[AsyncTask]:
-        """Submits any number of tasks. The options are for all of them, unless a `Request` has its own.
+        """Submits any number of tasks. The options apply to all of them, unless a `Request` overrides them.
 
         Raises:
-            BatchError: Some items were not accepted. The others are tasks now.
+            BatchError: Some items weren't accepted. The rest were submitted successfully.
         """
         results = await self._submitter.batch(circuit, inputs, options)
         return all_accepted(results, lambda accepted: AsyncTask(self, accepted.id, accepted.existed))
 
     def task(self, task_id: TaskLike) -> AsyncTask:
-        """Returns the task with this id, which is a string or a `uuid.UUID`, without a request."""
+        """Returns a handle for a task ID (a string or `uuid.UUID`), without contacting the cluster."""
         return AsyncTask(self, id_of(task_id))
 
     def wait_many(
         self, tasks: Iterable[TaskLike] = (), *, timeout: float | None = None, forever: bool = False
     ) -> AsyncWaits:
-        """Returns a wait whose loop yields each task once when it has ended, also through outages.
+        """Returns an iterable that yields each task as it finishes, retrying through outages.
 
         Args:
-            tasks: Any number of tasks or ids. The wait's `add` takes more.
-            timeout: The seconds after which the loop asks once more, and then raises `TimeoutError`. The tasks go on.
-            forever: Whether the loop waits for `add` when no task is left. The wait's `close` ends it.
+            tasks: Any number of tasks or IDs. To add more later, call `add` on the returned object.
+            timeout: After this many seconds, the loop checks one last time and then raises `TimeoutError`. This doesn't
+                cancel the tasks.
+            forever: If true, the loop keeps waiting for new tasks from `add` until you call `close`.
         """
         return AsyncWaits(self, ManyWaits(self._channel, tasks, timeout, forever))
 
     async def list(self, **filters: Unpack[Filters]) -> AsyncIterator[dict[str, Any]]:
-        """Yields the fields of all tasks that meet the `Filters`, newest first. It fetches pages as they are needed."""
+        """Yields each task that matches the `Filters` as a dict, newest first. Pages are fetched on demand."""
         query = query_of(filters)
         cursor = None
         while True:
@@ -189,32 +207,33 @@ class AsyncClient(BaseClient):
                 return
 
     async def upload(self, source: Source) -> dict[str, Any]:
-        """Sends the parts that the cluster lacks, and returns a reference. `submit` and `batch` do this by themselves.
+        """Uploads a file from a path or bytes, and returns a reference to it.
 
-        The source is a path or bytes. The cluster holds the file until something names it, for a day at most.
+        Parts that the cluster already has are skipped. The cluster holds the file for up to a day, until a task or
+        circuit uses it. `submit` and `batch` upload their files automatically.
         """
         return await self._files.upload(source)
 
     async def download(self, file: Mapping[str, Any], path: str | os.PathLike[str]) -> None:
-        """Saves the file `{"file_id", "sha256", "bytes"}`. Nothing reaches the path unless the hash is right."""
+        """Downloads a file, given as `{"file_id", "sha256", "bytes"}`. Writes to `path` only if the hash matches."""
         await self._files.save(file, path)
 
     async def read(self, file: Mapping[str, Any]) -> bytes:
-        """Returns the bytes of the file `{"file_id", "sha256", "bytes"}`, and checks its hash."""
+        """Downloads a file, given as `{"file_id", "sha256", "bytes"}`, into memory and verifies its hash."""
         return await self._files.read(file)
 
     async def call(
         self, method: str, path: str, body: Any = None, *, wait: float = SLOW_ROUTE_S, retry_for: float | None = None
     ) -> Any:
-        """Calls any route, such as `call("GET", "/api/v1/workers")`, with the same repeats as the other methods.
+        """Calls any API route, as in `call("GET", "/api/v1/workers")`, with the usual retries and failover.
 
-        Returns the answer's JSON, its bytes if it is not JSON, or None if it is empty. `wait` is the longest time in
-        seconds that the route may take beyond an ordinary one.
+        Returns the parsed JSON, the raw bytes if the response isn't JSON, or None if it is empty. `wait` extends the
+        normal timeout by that many seconds, for long polls and slow routes.
         """
         return await self._call(method, path, body, wait, retry_for)
 
     async def close(self) -> None:
-        """Closes the connections now, and not only when the event loop ends. A later request opens new ones."""
+        """Closes the connections without waiting for the event loop to shut down. Later requests reconnect."""
         await self._channel.http.close()
 
     async def __aenter__(self) -> Self:

@@ -1,4 +1,4 @@
-"""The parts of the public classes that send no request, and so are the same with and without asyncio."""
+"""Base classes with the code that the blocking and asyncio clients' public classes share."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-# The clients of this process by a random key, which stands for the token in a pickle.
+# This process's clients, each under a random key. A pickle contains that key instead of the token.
 _clients: weakref.WeakValueDictionary[str, BaseClient] = weakref.WeakValueDictionary()
 
 
@@ -59,7 +59,10 @@ class BaseClient:
 
     @classmethod
     def from_env(cls, *, retry_for: float = 60) -> Self:
-        """Reads `TROIKA_URL`, `TROIKA_TOKEN_FILE` or else `TROIKA_TOKEN`, and `NODE_EXTRA_CA_CERTS`."""
+        """Creates a client from environment variables.
+
+        It reads `TROIKA_URL`, `TROIKA_TOKEN_FILE` (or else `TROIKA_TOKEN`) and `NODE_EXTRA_CA_CERTS`.
+        """
         path = os.environ.get("TROIKA_TOKEN_FILE")
         token = token_file(Path(path)) if path else os.environ.get("TROIKA_TOKEN")
         url = os.environ.get("TROIKA_URL") or "http://localhost:8080"
@@ -68,7 +71,11 @@ class BaseClient:
         return client
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """A pickle has no token. Another process uses its own copy of this client, or else its own variables."""
+        """Pickles the client without its token.
+
+        The receiving process reuses its own copy of this client if it has one, as after a fork. Otherwise, a client
+        that came from `from_env` is recreated from that process's environment.
+        """
         settings = (self._urls, self._ca_file, self._channel.retry_for, self._has_token, self._is_from_env)
         return _unpickled, (type(self), self._key, *settings)
 
@@ -131,7 +138,7 @@ class BaseResult:
 
     @property
     def id(self) -> str:
-        """The task's id."""
+        """The task's ID."""
         return str(self.task["task_id"])
 
     @property
@@ -146,11 +153,11 @@ class BaseResult:
 
     @property
     def public_values(self) -> str | None:
-        """The output of a zkVM's program, in hexadecimal."""
+        """A zkVM program's output, in hex."""
         return self.task.get("public_values")
 
     def _content(self) -> Mapping[str, Any] | bytes:
-        """The reference of a result that is a file, or else the JSON that stands for the result."""
+        """Returns the file reference if the result is a file, and otherwise the result encoded as JSON."""
         if "file_id" in (self.proof or {}):
             return dict(self.proof)
         if "verified" in self.task:
@@ -164,7 +171,7 @@ class BaseEnded:
 
     @property
     def id(self) -> str:
-        """The task's id, in lower case."""
+        """The task's ID, in lowercase."""
         return str(self.task["task_id"])
 
     @property
@@ -184,9 +191,9 @@ class BaseWaits:
     _waits: ManyWaits
 
     def add(self, *tasks: TaskLike) -> None:
-        """Adds tasks or ids, also while the loop runs. Any thread may call this."""
+        """Adds tasks or IDs to wait for. Safe to call from any thread, even while the loop is running."""
         self._waits.add(tasks)
 
     def close(self) -> None:
-        """Ends the loop, and leaves the tasks as they are. Any thread may call this."""
+        """Stops the loop without canceling any tasks. Safe to call from any thread."""
         self._waits.close()

@@ -1,4 +1,4 @@
-"""Turns the text of `proof?file=calldata` into values. The text is that of snarkjs, and so is not JSON."""
+"""Parses the response of `proof?file=calldata`, which uses snarkjs's format and isn't valid JSON."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from ._exchange import Answer
 
 WORD = "0x[0-9a-f]{64}"
 LIST = rf"\[(?:{WORD}(?:,{WORD})*)?\]"
-# The proof is Groth16's three points, one list, or gnark's bytes. The public signals follow, for PLONK without a comma.
+# Captures the proof and the public signals. The proof is three Groth16 points, a flat list, or gnark's byte string. For
+# PLONK, there is no comma between the two parts.
 CALLDATA = re.compile(rf"({LIST},\[{LIST},{LIST}\],{LIST}|{LIST}|0x(?:[0-9a-f]{{64}})+),?({LIST})")
 
 
@@ -21,7 +22,8 @@ def read_calldata(answer: Answer) -> list[Any]:
     if parts is None:
         raise Foreign
     *proof, signals = json.loads(re.sub(r"0x(\w+)", r'"\1"', f"[{parts[1]},{parts[2]}]"))
-    # Only a proof of numbers is a list with quotes. FFLONK's contract takes bytes32[24].
+    # The proof consists of numbers only if it is a list of quoted values. Otherwise, it is bytes: FFLONK's contract,
+    # for example, takes bytes32[24].
     return [*_decode(proof, as_bytes=not text.startswith('["')), _decode(signals, as_bytes=False)]
 
 

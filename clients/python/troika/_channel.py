@@ -1,4 +1,4 @@
-"""Sends a request, and repeats it at each address in turn until there is a definite answer."""
+"""Sends requests with retries, failing over between the cluster's addresses."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ from ._runtime import Runtime
 
 log = logging.getLogger("troika")
 
-# The router answers within five seconds, plus the time of a long poll.
+# The base timeout. The router responds within five seconds, plus the duration of any long poll.
 ANSWER_S = 10
-# The slowest routes, such as the removal of a member, take this much longer.
+# Extra timeout for the slowest routes, such as removing a replica.
 SLOW_ROUTE_S = 50
 STALL_S: float = 60
 STALL_S_MAX = 900
@@ -35,14 +35,14 @@ PAUSE_S_MAX = 2
 
 @dataclass
 class Call:
-    """A request, and the state of its attempts.
+    """A request, along with the state that carries over between its attempts.
 
     Attributes:
-        path: A function if the path depends on the time of the attempt.
-        wait: The seconds that the route may take beyond an ordinary one.
-        span: The bytes of a file to ask for.
-        is_transfer: Whether it sends or fetches bytes of a file.
-        abandon_at: The monotonic time at which even a running attempt is given up.
+        path: The path, or a function that computes it for each attempt.
+        wait: Seconds to add to the normal timeout.
+        span: The byte range to download.
+        is_transfer: Whether the request uploads or downloads file contents.
+        abandon_at: The monotonic time at which to give up, even if an attempt is in flight.
     """
 
     method: str
@@ -58,9 +58,10 @@ class Call:
 
     @property
     def patience(self) -> float:
-        """The seconds without progress after which an attempt fails.
+        """How many seconds an attempt may go without progress.
 
-        The socket's buffers hide how the last bytes of a body move, so each stall doubles the time for them.
+        We can't see the last bytes drain from the socket's buffers, so a slow upload can look like a stall. The limit
+        therefore doubles after each stall.
         """
         stall_s: float = min(STALL_S * 2 ** min(self.stalls, 16), STALL_S_MAX)
         if self.is_transfer:
@@ -69,12 +70,13 @@ class Call:
 
 
 class Backoff:
-    """Decides whether a request is repeated, and after which pause.
+    """Decides whether to retry a request, and after what delay.
 
     Args:
-        retry_for: Seconds from the first failure, because an upload can fail after any time.
-        until: A monotonic time that replaces `retry_for`.
-        final_codes: Errors that are not repeated, although the cluster calls them retryable.
+        retry_for: How many seconds to keep retrying. This starts at the first failure, because an upload may run for a
+            long time before failing.
+        until: A monotonic deadline that overrides `retry_for`.
+        final_codes: Error codes not to retry, even if the cluster marks them as retryable.
     """
 
     def __init__(self, retry_for: float = 0, *, until: float | None = None, final_codes: Collection[str] = ()) -> None:
@@ -83,7 +85,7 @@ class Backoff:
         self._has_warned = False
 
     def pause_after(self, error: Error, asked: float = 0) -> float | None:
-        """Returns the seconds before the next attempt, or None if there is to be none."""
+        """Returns the delay in seconds before the next attempt, or None to give up."""
         if self._until is None:
             self._until = time.monotonic() + self._retry_for
         left = self._until - time.monotonic()
@@ -102,7 +104,7 @@ class _Failure(NamedTuple):
     asked_pause: float = 0
 
     def weight(self) -> tuple[bool, float, bool]:
-        """Of the failures at all addresses, the heaviest decides about the next round, and is shown."""
+        """Ranks failures across addresses. The highest one controls the retry, and is the one that we raise."""
         return self.error.retryable, self.asked_pause, self.error.code != "unreachable"
 
 
@@ -121,7 +123,7 @@ class Channel:
         self._probes = Probes(runtime, http, addresses)
 
     async def send(self, call: Call, backoff: Backoff | None = None) -> Any:
-        """Returns what `call.read` makes of the answer."""
+        """Sends a request with retries, and returns the response as parsed by `call.read`."""
         backoff = backoff or Backoff(self.retry_for)
         is_upload = call.is_transfer and call.body is not None
         headers = {"Content-Type": "application/octet-stream" if is_upload else "application/json"}
@@ -137,7 +139,7 @@ class Channel:
             await self.runtime.sleep(pause)
 
     async def _round(self, call: Call, headers: dict[str, str]) -> Any:
-        """Tries each address once. Returns the first value, or else a `_Failure`."""
+        """Tries each address once. Returns the first successful result, or a `_Failure` if there is none."""
         failures: list[_Failure] = []
         first = self._preferred
         for index in (*range(first, len(self._addresses)), *range(first)):
@@ -150,11 +152,12 @@ class Channel:
                 self._preferred = index
                 return outcome
             failures.append(outcome)
-            # All addresses have the same rate limit.
+            # All addresses share the rate limit, so don't try the others.
             if outcome.error.code == "rate-limited":
                 break
             if time.monotonic() >= call.abandon_at:
-                # Otherwise a series of short waits would never get past a silent host.
+                # Start at the next address next time, or repeated short waits would never get past an unresponsive
+                # host.
                 self._preferred = (index + 1) % len(self._addresses)
                 break
         return max(failures, key=_Failure.weight)
@@ -163,7 +166,7 @@ class Channel:
         path = call.path() if callable(call.path) else call.path
         token = self._token()
         headers = {**headers, **authorization(token)}
-        # A blocking exchange cannot be interrupted, so it must end by itself soon after it is abandoned.
+        # A blocking request can't be interrupted, so make it time out soon after we abandon it.
         patience = min(call.patience, max(0, call.abandon_at - time.monotonic()) + 1)
         exchange = Exchange(address, call.method, path, patience, headers, call.body, call.span)
         try:
@@ -177,7 +180,7 @@ class Channel:
         try:
             value = value_of(address, answer, call.read, token)
         except Unavailable as error:
-            # Troika's 429 and 503 promise that nothing has happened.
+            # A 429 or 503 from Troika guarantees that the request had no effect.
             if error.code == "unexpected-answer" or error.status not in (429, 503):
                 call.may_have_had_effect = True
             return _Failure(error, asked_pause(error, answer))
@@ -187,7 +190,7 @@ class Channel:
         return value
 
     async def _watched(self, exchange: Exchange, abandon_at: float) -> Answer:
-        """A slow answer looks like a silent host, so the host is asked meanwhile whether it lives."""
+        """Sends a request, and probes its host in the meantime to tell a dead host from a slow response."""
         ended = self.runtime.signal()
         running = self.runtime.start(self.http.exchange(exchange), ended)
         probe = None

@@ -16,7 +16,7 @@ _NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_L
 def _causes(error: BaseException | None) -> Iterator[BaseException]:
     """Yields the error and its causes, down to the first that comes from the operating system or OpenSSL."""
     while error is not None:
-        # A host with several IP addresses gives a group of exceptions.
+        # Connecting to a host with several IP addresses raises an exception group.
         cause: BaseException = getattr(error, "exceptions", [error])[-1]
         yield cause
         if getattr(cause, "errno", None):

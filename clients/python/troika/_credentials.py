@@ -13,7 +13,10 @@ TOKEN = re.compile(r"[!-~]+")
 
 
 def token_file(path: Path) -> Callable[[], str]:
-    """Reads the file for each request. While it is missing or empty, as during a replacement, the last token counts."""
+    """Returns a function that rereads the token file on each call.
+
+    It keeps the previous token while the file is missing or empty, as it may be while it is being replaced.
+    """
 
     def read() -> str:
         # Editors on Windows add a byte order mark, and PowerShell writes UTF-16.
@@ -25,13 +28,13 @@ def token_file(path: Path) -> Callable[[], str]:
     try:
         last = read()
     except (OSError, ValueError) as error:
-        # The path is not shown, because it may be the token itself.
+        # Leave the path out of the error, in case the user set it to the token itself.
         raise ValueError(f"TROIKA_TOKEN_FILE cannot be used: {getattr(error, 'strerror', error)}") from None
 
     def current() -> str:
         nonlocal last
         with suppress(OSError, ValueError):
-            # A second read of a pipe would block.
+            # Only reread regular files, because reading a pipe again would block.
             if path.is_file():
                 last = read()
         return last
@@ -48,7 +51,7 @@ def authorization(token: str | None) -> dict[str, str]:
 
 
 def tls_context(ca_file: str | os.PathLike[str] | None) -> ssl.SSLContext:
-    """Trusts `ca_file`, and the system's authorities or those of SSL_CERT_FILE."""
+    """Creates a TLS context that trusts `ca_file`, plus the CAs from the system or SSL_CERT_FILE."""
     context = ssl.create_default_context()
     if ca_file:
         try:

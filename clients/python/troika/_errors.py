@@ -1,4 +1,4 @@
-"""The errors of the client."""
+"""The exceptions that the client raises."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from typing import Any
 
 
 class Error(Exception):
-    """The base of the client's errors.
+    """The base class for the client's errors.
 
     Attributes:
-        code: A code of the API, `unreachable` if no address has answered, or `unexpected-answer` for an answer that is
-            not Troika's.
-        status: The HTTP status, or 0.
+        code: An API error code, `unreachable` if no address responded, or `unexpected-answer` if the response didn't
+            come from Troika.
+        status: The HTTP status, or 0 if there is none.
         retryable: Whether the same call may succeed later.
-        problem: All fields of the cluster's answer, such as `request_id` and `errors`.
+        problem: The cluster's full error response, with fields such as `request_id` and `errors`.
     """
 
     def __init__(self, code: str, message: str, status: int = 0, retryable: bool = False) -> None:
@@ -24,14 +24,15 @@ class Error(Exception):
 
     @property
     def fields(self) -> list[dict[str, str]]:
-        """All invalid fields of a refused request, each as `{"pointer": …, "detail": …}`."""
+        """The invalid fields of a rejected request, each as `{"pointer": …, "detail": …}`."""
         return list(self.problem.get("errors", ()))
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        # Process pools pickle exceptions, and the subclasses take other arguments.
+        # Process pools pickle exceptions. Bypass `__init__` when unpickling, because subclasses have different
+        # signatures.
         return Exception.__new__, (type(self), *self.args), self.__dict__
 
 
@@ -47,7 +48,10 @@ class Unavailable(Error):
 
 
 class TaskFailed(Error):
-    """The task has ended without a result. `code` is `failed`, `cancelled` or `expired`, and `task` has its fields."""
+    """The task finished without a result.
+
+    `code` is `failed`, `cancelled` or `expired`, and `task` contains the task's fields.
+    """
 
     def __init__(self, task: Mapping[str, Any]) -> None:
         reason = task.get("error", "it finished without a result")
@@ -56,7 +60,7 @@ class TaskFailed(Error):
 
 
 class BatchError(Error):
-    """Some items of a batch were not accepted. `results` has the task or the `Error` of each item, in their order."""
+    """Some items in a batch weren't accepted. `results` contains a task or an `Error` for each item, in order."""
 
     def __init__(self, results: Sequence[Any]) -> None:
         failed = [(index, result) for index, result in enumerate(results) if isinstance(result, Error)]

@@ -1,4 +1,4 @@
-"""One request and its answer, as the rest of the package sees the HTTP library."""
+"""Request, response and error types that isolate the rest of the package from the HTTP library."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ._addresses import Address
 
 @dataclass(frozen=True)
 class Exchange:
-    """`patience` is the time in seconds without progress after which it fails. `span` is the range that it asks for."""
+    """One HTTP request. `patience` is its idle timeout in seconds, and `span` is the byte range to request."""
 
     address: Address
     method: str
@@ -24,7 +24,7 @@ class Exchange:
 
 @dataclass(frozen=True)
 class Answer:
-    """The names of the headers are in lower case."""
+    """A buffered HTTP response. Header names are lowercase."""
 
     status: int
     headers: Mapping[str, str]
@@ -32,24 +32,24 @@ class Answer:
 
 
 class NoAnswer(Exception):
-    """The connection has failed."""
+    """The connection failed before we received a complete response."""
 
 
 class Stalled(NoAnswer):
-    """The connection was made, and then made no progress."""
+    """The connection was established, but stopped making progress."""
 
 
 class NotConnected(NoAnswer):
-    """No connection was made, so the request has had no effect."""
+    """We couldn't connect, so the request had no effect."""
 
 
 class Untrusted(NotConnected):
-    """The host's certificate is refused."""
+    """The host's certificate failed verification."""
 
 
 class Http(Protocol):
     async def exchange(self, exchange: Exchange) -> Answer:
-        """Follows no redirect, which would take the token to another host. Raises `NoAnswer`."""
+        """Sends one request, or raises `NoAnswer`. Never follows redirects, which could leak the token."""
 
     async def close(self) -> None:
         """Closes the open connections. A later exchange opens new ones."""

@@ -1,4 +1,4 @@
-"""Uploads and downloads, with a few parts in memory at a time."""
+"""Uploads and downloads files, keeping only a few parts in memory at a time."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ._saving import Destination
 FILE_BYTES_MAX = 64_000_000_000
 PARTS_AT_ONCE = 4
 RANGE_BYTES = 8 * 2**20
-# One step of the check reads from the store for about a minute.
+# Each step of the cluster's hash verification can take about a minute.
 CHECK_S = 120
 CORRECTION_MS = 600_000
 RESUMPTION_MS = 86_400_000
@@ -35,7 +35,7 @@ def _read_range(source: Source, start: int, count: int) -> bytes:
 
 
 def _require_storable(source: Source) -> None:
-    """Gives the cluster's refusal at once. Hashing such a file first would take minutes."""
+    """Raises the cluster's `too-large` error up front, before we spend minutes hashing an oversized file."""
     if (len(source) if isinstance(source, bytes) else os.path.getsize(source)) > FILE_BYTES_MAX:
         raise Refused("too-large", f"the file exceeds the limit of {FILE_BYTES_MAX} bytes", 413)
 
@@ -75,16 +75,16 @@ class Files:
                 for part in missing[first : first + PARTS_AT_ONCE]:
                     body = await self._runtime.offload(_read_range, source, part * part_bytes, part_bytes)
                     calls.append(Call("PUT", f"{path}/parts/{part}", object_with(file_id=str), body, is_transfer=True))
-                # A part is repeated alone, because a slow link may be the reason for its failure.
+                # Retry failed parts one at a time, in case they failed because they were sharing a slow link.
                 for call in await self._failing_together(calls):
                     await self._channel.send(call)
         except Refused as error:
-            # Another upload of the same bytes was faster.
+            # A concurrent upload of the same contents finished first, which counts as success.
             if error.code != "file-complete":
                 raise
 
     async def _failing_together(self, calls: list[Call]) -> list[Call]:
-        """Sends all at once, without repeats. Returns those that had no definite answer."""
+        """Sends the calls concurrently without retries, and returns those that need to be retried."""
 
         async def arrives(call: Call) -> bool:
             try:
@@ -104,10 +104,13 @@ class Files:
         return [call for call, each in zip(calls, running, strict=True) if not each.result()]
 
     async def release(self, file_ids: Iterable[str], cause: Exception) -> None:
-        """Ends holds that no task will take over, so that they keep no secret. The bytes stay for the next try."""
+        """Releases the holds on uploaded files that no task will use, so that private data doesn't linger.
+
+        The cluster keeps the contents for a while in case the caller retries.
+        """
         is_outage = isinstance(cause, Unavailable)
         body = encode({"keep_ms": RESUMPTION_MS if is_outage else CORRECTION_MS})
-        # A hold also ends by itself.
+        # Ignore failures, because holds eventually expire anyway.
         with suppress(Unavailable):
             for file_id in file_ids:
                 with suppress(Refused):
@@ -120,7 +123,7 @@ class Files:
         return buffer.getvalue()
 
     async def save(self, source: Mapping[str, Any] | bytes, path: str | os.PathLike[str]) -> None:
-        """Saves a file of the cluster, or these bytes."""
+        """Writes `source` to `path`. It is either raw bytes, or a reference to a file to download."""
         destination = Destination(path)
         try:
             if isinstance(source, bytes):

@@ -1,6 +1,7 @@
-"""The only module that imports the HTTP library. It is loaded with the first client, so provers do not need it.
+"""The only module that imports the HTTP library.
 
-It uses the library's transports and not its clients, which would add cookies, logging and other rules for proxies.
+It is loaded when the first client is created, so provers don't need the library. We use the library's transports
+directly, because its clients would add cookies, logging and their own proxy handling.
 """
 
 from __future__ import annotations
@@ -25,17 +26,19 @@ except ModuleNotFoundError as error:
     ) from error
 
 CONNECT_S = 10
-# The library's timeout applies to each piece of a body, so a slow upload continues as long as pieces are taken.
+# We send bodies in chunks because the library's timeout applies per chunk. A slow upload then succeeds as long as it
+# keeps making progress.
 PIECE_BYTES = 64 * 2**10
 ERROR_BYTES_MAX = 2**20
-# Servers close idle connections after five seconds or more. A request must not meet a connection that is closing.
+# Servers close idle connections after five seconds or more. Expire ours sooner, so that we never reuse one that is
+# being closed.
 LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=16, keepalive_expiry=3)
 
 
 class BlockingHttp:
     def __init__(self, addresses: Sequence[Address], tls: ssl.SSLContext) -> None:
         self._addresses, self._tls = addresses, tls
-        # A forked process must use neither its parent's connections nor their locks.
+        # Transports are per process, because a forked child must not use its parent's connections or locks.
         self._by_process: dict[int, dict[Address, httpx2.HTTPTransport]] = {}
         weakref.finalize(self, _close_own, self._by_process)
 
@@ -67,7 +70,7 @@ AsyncTransports = dict[Address, httpx2.AsyncHTTPTransport]
 class AsyncioHttp:
     def __init__(self, addresses: Sequence[Address], tls: ssl.SSLContext) -> None:
         self._addresses, self._tls = addresses, tls
-        # A connection belongs to the event loop that has opened it.
+        # Transports are per event loop, because a connection only works in the loop that opened it.
         self._by_loop: dict[asyncio.AbstractEventLoop, tuple[AsyncTransports, AsyncGenerator[None, None]]] = {}
 
     async def exchange(self, exchange: Exchange) -> Answer:
@@ -101,10 +104,11 @@ class AsyncioHttp:
 
 
 class WithSystemTrust:
-    """If OpenSSL does not trust a host, this asks the system's own store, such as macOS's keychain, through truststore.
+    """Falls back to the OS trust store, such as the macOS keychain, if OpenSSL doesn't trust a host.
 
-    OpenSSL comes first, because macOS has further rules for private certificates and truststore runs one handshake at a
-    time. For that second reason, each address has a context of its own: a silent host must not hold up the others.
+    We try OpenSSL first, because macOS imposes extra rules on private certificates, and because the truststore package
+    runs only one handshake at a time. That is also why each address gets its own context: an unresponsive host must not
+    block the others.
     """
 
     def __init__(
@@ -123,7 +127,7 @@ class WithSystemTrust:
         try:
             return await self._openssl.exchange(exchange)
         except Untrusted as refusal:
-            # These variables replace the system's authorities.
+            # These variables are meant to replace the system's CAs, so don't fall back.
             if os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"):
                 raise
             if address not in self._system:
@@ -131,7 +135,7 @@ class WithSystemTrust:
             try:
                 answer = await self._system[address].exchange(exchange)
             except Untrusted:
-                # Only OpenSSL knows the user's own authorities, so its reason is the better one.
+                # Report OpenSSL's error, since only OpenSSL checked the user's custom CAs.
                 raise refusal from None
             self._needs_system.add(address)
             return answer
@@ -143,7 +147,7 @@ class WithSystemTrust:
 
 
 async def _response_to(request: httpx2.Request, transport: httpx2.AsyncHTTPTransport) -> httpx2.Response:
-    """httpx2 2.14 leaves a socket open if the request is cancelled during the TLS handshake."""
+    """Sends a request, working around a socket leak in httpx2 2.14 if it is canceled during the TLS handshake."""
     opened: list[Any] = []
 
     async def trace(event: str, details: dict[str, Any]) -> None:
@@ -160,7 +164,10 @@ async def _response_to(request: httpx2.Request, transport: httpx2.AsyncHTTPTrans
 
 
 async def _closer_of(transports: AsyncTransports) -> AsyncGenerator[None, None]:
-    """asyncio closes a started generator when it is garbage or its loop ends, so users need not close a client."""
+    """Closes the transports when this generator is finalized.
+
+    asyncio does that on garbage collection or when the loop shuts down, so users don't have to close their client.
+    """
     try:
         yield
     finally:
@@ -169,7 +176,7 @@ async def _closer_of(transports: AsyncTransports) -> AsyncGenerator[None, None]:
 
 
 class _Received:
-    """Collects a body. A proxy that ignores a range, or has an endless error page, must not fill the memory."""
+    """Buffers a response body, with a size limit in case a proxy ignores our range or sends an endless error page."""
 
     def __init__(self, exchange: Exchange, response: httpx2.Response) -> None:
         self._response, self._body = response, bytearray()
@@ -179,13 +186,13 @@ class _Received:
             self._bytes_max = max(len(exchange.span), ERROR_BYTES_MAX)
 
     def add(self, piece: bytes) -> bool:
-        """Returns whether more is wanted."""
+        """Appends a chunk, and returns whether to keep reading."""
         self._body += piece
         return self._bytes_max is None or len(self._body) <= self._bytes_max
 
     @contextmanager
     def keeping_a_partial_range(self) -> Iterator[None]:
-        """A download that breaks off continues after the bytes that have arrived."""
+        """Suppresses a connection error partway through a range, so that the download can resume from there."""
         try:
             yield
         except (httpx2.TransportError, OSError):
@@ -246,9 +253,13 @@ def _translated_errors() -> Iterator[None]:
 
 
 def _reason_of(error: BaseException) -> str:
-    """With asyncio, the library has one message for a refused connection, a lack of file descriptors and the like."""
+    """Returns the underlying reason for a connection error.
+
+    With asyncio, the library uses the same generic message for a refused connection, running out of file descriptors
+    and so on.
+    """
     while str(error) == "All connection attempts failed" and (cause := error.__cause__ or error.__context__):
-        # A host with several IP addresses gives a group of exceptions.
+        # Connecting to a host with several IP addresses raises an exception group.
         error = getattr(cause, "exceptions", [cause])[-1]
         if isinstance(error, OSError) and error.errno:
             return os.strerror(error.errno)

@@ -1,4 +1,4 @@
-"""Makes a function a prover that keeps its keys loaded."""
+"""Runs a function as a long-lived prover, which can keep its keys loaded between tasks."""
 
 from __future__ import annotations
 
@@ -19,24 +19,24 @@ from subprocess import CalledProcessError, TimeoutExpired
 from typing import Any
 
 _NO_PROOF = 65
-# The pool limits the length of an answer, so a message keeps only this many characters of each end.
+# The pool limits the size of a response, so we keep only this many characters from each end of a long message.
 _MESSAGE_END_LENGTH = 4_000
 
 
 class NoProof(Exception):
-    """No machine can prove this input, so the task fails at once."""
+    """Raise this if the input can't be proved on any machine. The task fails immediately."""
 
 
 class MachineError(Exception):
-    """This machine cannot prove the task. The task spends no attempt, and the pool starts the program anew."""
+    """Raise this if the machine is at fault. The attempt doesn't count, and the pool restarts the prover."""
 
 
 class TransientError(Exception):
-    """The cause will pass, as a lost connection does. The task spends no attempt."""
+    """Raise this for a temporary failure, such as a lost connection. The attempt doesn't count."""
 
 
 class OtherProgram(TransientError):
-    """This prover has another program than the job's `program_vkey` names. The pool pauses the circuit."""
+    """Raise this if the prover's program doesn't match the job's `program_vkey`. The pool pauses the circuit."""
 
     def __init__(self, own_key: str, circuit_key: str) -> None:
         super().__init__(own_key, circuit_key)
@@ -48,13 +48,13 @@ class OtherProgram(TransientError):
 
 @dataclass(frozen=True)
 class Expect:
-    """A task's condition on the public values of a zkVM. One field is set, as "0x…".
+    """A task's condition on a zkVM program's public values. Exactly one field is set, as 0x-prefixed hex.
 
-    The cluster refuses a proof that misses the condition, so a prover can check it first and save the proof.
+    The cluster rejects proofs that don't satisfy it, so check it before proving to avoid wasted work.
 
     Attributes:
-        sha256: The hash of the public values.
-        prefix: What the public values begin with.
+        sha256: The required hash of the public values.
+        prefix: The required prefix of the public values.
     """
 
     sha256: str | None = None
@@ -63,19 +63,19 @@ class Expect:
 
 @dataclass(frozen=True)
 class Job:
-    """One attempt at a task. The pool deletes the task's files when the attempt has ended.
+    """One attempt to prove a task. The pool deletes the task's files when the attempt finishes.
 
     Attributes:
-        input_path: The file with the task's input. It has other bytes than JSON if the input was given by its URL.
-        files: The folder with the task's files and its parents' results, by name.
-        artifacts: The circuit's files, by name.
-        output: Where to write the result of an external circuit, as a file or a folder.
-        proof: Where to write a proof that the cluster verifies. For a zkVM, the file has the whole result as a JSON
+        input_path: The task's input file. It contains JSON, unless the input was submitted by URL.
+        files: The directory that contains the task's files and its parents' results, each under its name.
+        artifacts: The paths of the circuit's files, by name.
+        output: Where to write the result of an external circuit, as a file or a directory.
+        proof: Where to write a proof that the cluster verifies. For a zkVM, write the entire result here as a JSON
             object.
-        public: Where to write the public signals of that proof.
-        program_vkey: The key of the zkVM program that the circuit is registered with, as "0x…". A pool before 0.6.0
-            names none.
-        expect: The task's condition on the public values of a zkVM. A pool before 0.6.0 names none.
+        public: Where to write the proof's public signals.
+        program_vkey: The key of the circuit's registered zkVM program, as 0x-prefixed hex. Always None with pools older
+            than 0.6.0.
+        expect: The task's condition on a zkVM program's public values. Always None with pools older than 0.6.0.
     """
 
     task_id: str
@@ -98,7 +98,7 @@ class Job:
         program_vkey: str | None = None,
         expect: Expect | None = None,
     ) -> Job:
-        """Makes a job for a unit test of a prover, with its paths in `directory`. Write the task's files to `files`."""
+        """Creates a job in `directory` for unit-testing a prover. Write the task's files into its `files`."""
         folder = Path(directory)
         (folder / "files").mkdir(parents=True, exist_ok=True)
         (folder / "input.json").write_text(json.dumps(input))
@@ -116,40 +116,41 @@ class Job:
 
     @cached_property
     def input(self) -> Any:
-        """The task's input, or None if it was given by its URL. Integers keep all their digits."""
+        """The task's parsed input, or None if it was submitted by URL. Integers keep their full precision."""
         return json.loads(self.input_path.read_bytes()) if self.input_path.suffix == ".json" else None
 
     def file(self, name: str) -> Path:
-        """A file of the task, or the result of its parent with this name. A task that lacks it has no proof."""
+        """Returns the path of the input file or parent result with this name. Raises `NoProof` if there is none."""
         if not (self.files / name).exists():
             raise NoProof(f"the task has no file named {name}")
         return self.files / name
 
     def progress(self, share: float) -> None:
-        """Shows clients how far the proof is, from 0 to 1."""
-        # The first line break ends an unfinished line, such as that of a progress bar.
+        """Reports the proof's progress to clients, as a fraction from 0 to 1."""
+        # The leading newline terminates any partial line, such as a progress bar.
         os.write(2, f"\nprogress {min(max(share, 0), 1):.3f}\n".encode())
 
 
 def serve(prove: Callable[[Job], object]) -> None:
-    """Calls `prove` for each task, until the pool closes stdin.
+    """Runs a long-lived prover, calling `prove` for each task until the pool closes stdin.
 
-    Its entry in the provers file has `"job": "{job}"` and `"strict": true`.
+    Set `"job": "{job}"` and `"strict": true` in the prover's entry in the provers file.
 
-    The function writes its result to the paths of the `Job`. An exception fails only its attempt. Clients can read its
-    message, so keep secrets out of it. The working directory is restored after each job.
+    `prove` must write its result to the paths in the `Job`. An exception only fails the current attempt. Clients can
+    read its message, so keep secrets out of it. The working directory is restored after each job.
 
-    The function may be `async`. All jobs then share one event loop, which also runs between them.
+    `prove` may be `async`. In that case, all jobs share one event loop, which keeps running between jobs.
 
-    If the function runs a program, use `subprocess.run(..., check=True)`. The pool then judges a failure as if it had
-    run that program itself, except that only `NoProof` fails a task at once.
+    To run another program, use `subprocess.run(..., check=True)`. The pool then classifies a failure as if it had run
+    that program itself, except that only `NoProof` fails a task immediately.
 
-    From this call on, all that the process prints to stdout goes to stderr, and its stdin is empty. Before the call,
-    print no JSON object to stdout: the pool would take it for an answer.
+    `serve` uses stdin and stdout to talk to the pool, so the rest of the process sees an empty stdin and has its stdout
+    redirected to stderr. Don't print a JSON object to stdout before calling `serve`, because the pool would mistake it
+    for a response.
     """
-    # A buffer could hold a job that the event loop does not see.
+    # Read unbuffered, because the event loop wouldn't notice a job that is already sitting in a buffer.
     with open(os.dup(0), "rb", buffering=0) as jobs, open(os.dup(1), "wb") as answers, closing(_Loop()) as loop:
-        # The descriptors are replaced, so that this also holds for native libraries and child processes.
+        # Redirect the file descriptors themselves, to cover native libraries and child processes too.
         with open(os.devnull, "rb") as empty:
             os.dup2(empty.fileno(), 0)
         os.dup2(2, 1)
@@ -160,17 +161,17 @@ def serve(prove: Callable[[Job], object]) -> None:
             home = os.getcwd()
         for line in jobs:
             answer = _answer(prove, _job_of(line), loop)
-            # The pool deletes the task's folder. If the first directory is gone too, the answer still holds.
+            # Leave the task's directory, which the pool is about to delete. The response is valid even if this fails.
             with suppress(OSError):
                 os.chdir(home)
-            # The first line break ends what the program may have printed before this call.
+            # The leading newline terminates any partial line that the program printed before calling `serve`.
             answers.write(f"\n{json.dumps(answer)}\n".encode())
             answers.flush()
             loop.run_until_readable(jobs.fileno())
 
 
 class _Loop:
-    """The event loop of an `async` prover. Other provers get none, because they may have their own."""
+    """The event loop for an `async` prover. It is created lazily, because a synchronous prover may run its own."""
 
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -181,7 +182,7 @@ class _Loop:
         self._loop.run_until_complete(work)
 
     def run_until_readable(self, descriptor: int) -> None:
-        """Lets the prover's connections answer pings, and notice their end, while no job comes."""
+        """Runs the loop until the next job, so that the prover's connections can handle pings and disconnects."""
         if self._loop is None or stat.S_ISREG(os.fstat(descriptor).st_mode):
             return
         readable = asyncio.Event()
@@ -204,7 +205,7 @@ class _Loop:
 def _job_of(line: bytes) -> Job:
     try:
         given = json.loads(line)
-        # A later pool may know further conditions.
+        # Ignore any conditions that a newer pool may add.
         expect = {name: value for name, value in (given.get("expect") or {}).items() if name in ("sha256", "prefix")}
         return Job(
             given["task_id"],
@@ -228,11 +229,11 @@ def _answer(prove: Callable[[Job], object], job: Job, loop: _Loop) -> dict[str, 
         return {"error": _message(error) or "the input cannot be proved", "exit": _NO_PROOF}
     except OtherProgram as error:
         return {"error": str(error), "exit": 75, "program_vkey": error.own_key}
-    # The panic of a library in Rust is no Exception.
+    # Catch BaseException, because a panic in a Rust extension doesn't derive from Exception.
     except BaseException as error:
         traceback.print_exc()
         child = next((cause for cause in _chain(error) if isinstance(cause, CalledProcessError)), None)
-        # With `capture_output`, only the exception has the words in which the pool looks for a fault of the machine.
+        # Forward any stderr that `capture_output` captured, because the pool scans it for signs of a machine fault.
         if child and (words := child.stderr):
             print(words.decode(errors="replace") if isinstance(words, bytes) else words, file=sys.stderr, flush=True)
         return {"error": f"{type(error).__name__}: {_message(error)}", "exit": _exit_code(error, child)}
@@ -249,7 +250,7 @@ def _chain(error: BaseException | None, *, suppressed: bool = False) -> Iterator
 
 
 def _is_failed_start(error: BaseException) -> bool:
-    """Only its origin tells a missing program from a missing file of the task."""
+    """Whether `subprocess` failed to start a program. Only the traceback distinguishes this from a missing file."""
     if not isinstance(error, OSError) or error.errno not in (errno.ENOENT, errno.EACCES, errno.ENOEXEC):
         return False
     modules = [frame.f_globals.get("__name__") for frame, _ in traceback.walk_tb(error.__traceback__)]
@@ -257,7 +258,7 @@ def _is_failed_start(error: BaseException) -> bool:
 
 
 def _exit_code(error: BaseException, child: CalledProcessError | None) -> int:
-    """The code is negative for a signal."""
+    """Maps an exception to the exit code that we report to the pool. A negative code is a signal number."""
     if isinstance(error, TransientError):
         return 75
     if isinstance(error, (MachineError, MemoryError)):
@@ -266,12 +267,12 @@ def _exit_code(error: BaseException, child: CalledProcessError | None) -> int:
         return 71
     if any(map(_is_failed_start, _chain(error))):
         return 127
-    # Another program may mean something else by 65, which would fail the task for good.
+    # Don't forward 65. It would fail the task permanently, and the child may mean something else by it.
     return child.returncode if child and child.returncode not in (0, _NO_PROOF) else 1
 
 
 def _message(error: BaseException) -> str:
-    """What clients may read. The errors of `subprocess` quote a child's arguments, which can be secret."""
+    """Returns the message that clients see. Redacts `subprocess` command lines, which may contain secrets."""
     message = str(error)
     for cause in _chain(error, suppressed=True):
         if isinstance(cause, (CalledProcessError, TimeoutExpired)):

@@ -1,7 +1,7 @@
-"""Waits for any number of tasks with four connections.
+"""Waits for any number of tasks using at most four connections.
 
-Each request names its tasks, so a lost answer or a new leader makes the client miss none. Three long polls cover up to
-5,000 tasks each. One short poll takes turns with the tasks that they do not cover, such as those added since.
+Each request lists its tasks, so a lost response or a leader change can't make us miss one. Three long polls cover up to
+5,000 tasks each. A fourth connection uses short polls to cycle through the rest, including newly added tasks.
 """
 
 from __future__ import annotations
@@ -25,13 +25,15 @@ from ._tasks import ENDED_STATUSES, WAIT_S_MAX, deadline_after, grace_of, path_o
 IDS_PER_REQUEST_MAX = 5_000
 LONG_POLLS_MAX = 3
 SHORT_WAIT_S = 1
-# The pause before a request lets more ids arrive. It grows with their number, which limits the traffic to 800 kB/s.
+# We delay each poll briefly so that more IDs can accumulate. The delay grows with the number of IDs, which limits
+# traffic to 800 kB/s.
 GATHER_S = 0.02
 GATHER_S_PER_ID = 0.000_05
-# An older cluster answers about one task at a time. It may be in an upgrade, so the client tries again after this time.
+# Older clusters return these errors, and can only be polled for one task at a time. We try a batch again after
+# OLDER_CLUSTER_S, in case the cluster has been upgraded.
 OLDER_CLUSTER_CODES = ("not-found", "version-unknown")
 OLDER_CLUSTER_S = 60
-# The cluster would refuse a whole request for one malformed id.
+# We validate IDs locally, because a single malformed one would make the cluster reject the entire request.
 TASK_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 NOT_FOUND = "not-found"
 
@@ -40,7 +42,7 @@ TaskFields = dict[str, Any]
 
 class _Answer(NamedTuple):
     ended: list[TaskFields]
-    # Whether further tasks of the request may have ended.
+    # Whether more of the requested tasks may have finished than this response includes.
     has_more: bool = False
 
 
@@ -53,7 +55,10 @@ class _Poll:
 
 
 class ManyWaits:
-    """Any thread may call `add` and `close`. Only the caller of `next` and `suspend` changes the other state."""
+    """The state of one `wait_many` call.
+
+    `add` and `close` are thread-safe. Only the thread that calls `next` and `suspend` modifies the remaining state.
+    """
 
     def __init__(self, channel: Channel, tasks: Iterable[TaskLike], timeout: float | None, forever: bool) -> None:
         if isinstance(tasks, TaskLike):
@@ -64,14 +69,14 @@ class ManyWaits:
         self._changed = self._runtime.signal()
         self._is_closed = False
         self._added: deque[str] = deque()
-        # The tasks that are not known to have ended, with the time at which each was added.
+        # Maps each task that we are still waiting for to the time when it was added.
         self._awaited: dict[str, float] = {}
-        # The awaited ids that are in no long poll, in the order of their turns.
+        # The awaited IDs that no long poll currently includes, in round-robin order.
         self._uncovered: dict[str, None] = {}
         self._ended: deque[TaskFields] = deque()
         self._polls: list[_Poll] = []
         self._singly_until = -math.inf
-        # After the deadline, these ids are still to be asked about once.
+        # The IDs that still need their final check after the deadline.
         self._unchecked: list[str] | None = None
         self.add(tasks)
 
@@ -86,9 +91,9 @@ class ManyWaits:
         self._changed.set()
 
     async def next(self) -> TaskFields | None:
-        """Returns a task that has ended, or None at the end of the wait.
+        """Returns the next finished task, or None when the wait is over.
 
-        Requests start only here, so results do not pile up in memory while the caller is busy.
+        Requests only start here, so results don't pile up in memory while the caller is busy.
         """
         while not self._is_closed:
             self._take_added()
@@ -110,7 +115,7 @@ class ManyWaits:
         return None
 
     def suspend(self) -> None:
-        """Ends the requests, but forgets no task, so that `next` can continue."""
+        """Cancels the requests in flight, but remembers all tasks so that `next` can resume."""
         for poll in self._polls:
             poll.answer.cancel()
         self._polls = []
@@ -118,7 +123,7 @@ class ManyWaits:
         self._unchecked = None
 
     async def _check_once(self) -> None:
-        """Asks about the next ids without waiting, so that even the shortest timeout misses no task that has ended."""
+        """Checks the next batch of IDs without waiting, so that even a zero timeout reports all finished tasks."""
         if self._unchecked is None:
             self.suspend()
             self._unchecked = list(self._awaited)
@@ -159,7 +164,7 @@ class ManyWaits:
 
     def _take_ended(self, answer: _Answer, asked_at: float) -> None:
         for task in answer.ended:
-            # A task that was retried and added again must not end with an answer from before that.
+            # Ignore a poll that started before the ID was added, because the task may have been retried since.
             if self._awaited.get(task["task_id"], math.inf) <= asked_at:
                 del self._awaited[task["task_id"]]
                 self._uncovered.pop(task["task_id"], None)
@@ -171,7 +176,7 @@ class ManyWaits:
         for task_id in task_ids:
             del self._uncovered[task_id]
         if not is_long:
-            # The ids move to the end of the line. They stay uncovered, so that the next long poll takes them over.
+            # Move the IDs to the back of the queue. They stay uncovered, so that the next long poll picks them up.
             self._uncovered.update(dict.fromkeys(task_ids))
         asking = self._ask(task_ids, WAIT_S_MAX if is_long else SHORT_WAIT_S)
         self._polls.append(_Poll(task_ids, is_long, time.monotonic(), self._runtime.start(asking, self._changed)))
@@ -181,7 +186,7 @@ class ManyWaits:
         return await (self._ask_one(task_ids[0], wait) if is_single else self._ask_many(task_ids, wait))
 
     async def _send(self, call: Call, final_codes: tuple[str, ...] = ()) -> Any:
-        """A poll is repeated until it is cancelled. The check after the deadline does not wait, and is not repeated."""
+        """Sends a poll, and retries until canceled. The final check after the deadline isn't retried."""
         if call.wait == 0:
             call.abandon_at = self._abandon_at
         return await self._channel.send(call, Backoff(math.inf if call.wait > 0 else 0, final_codes=final_codes))

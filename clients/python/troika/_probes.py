@@ -1,4 +1,4 @@
-"""Tells a silent host from a slow answer. All requests of a client share one probe for each address and interval."""
+"""Probes hosts to tell a dead one from a slow response. A client's concurrent requests share their probes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PROBE_S = 3
 
 
 class _Probe:
-    """It runs by itself, because the request that has started it may end before the others that await it."""
+    """One liveness check. It runs independently, because it may outlive the request that started it."""
 
     def __init__(self, runtime: Runtime) -> None:
         self.started_at = time.monotonic()
@@ -24,7 +24,7 @@ class _Probe:
         self._waiters: list[Signal] = []
 
     def start(self, http: Http, address: Address) -> None:
-        # asyncio keeps only a weak reference to a task.
+        # Keep a reference, because asyncio only holds tasks weakly.
         self._running = self._runtime.start(self._run(http, address), self._runtime.signal())
 
     async def _run(self, http: Http, address: Address) -> None:
@@ -41,7 +41,7 @@ class _Probe:
         ended = self._runtime.signal()
         self._waiters.append(ended)
         if not self._has_ended:
-            # Connecting, the handshake and the answer have PROBE_S each.
+            # Connecting, the TLS handshake and the response can each take up to PROBE_S.
             await ended.wait(3 * PROBE_S)
         return self._is_answered
 
@@ -57,11 +57,11 @@ class Probes:
         for other in self._addresses:
             if other != address and await self._lives(other):
                 return True
-        # If no host answers, this machine's own link is the likelier cause.
+        # If no host responds, our own network is the more likely cause.
         return False
 
     async def _lives(self, address: Address) -> bool:
-        # A lock could be held during a fork. Without one, a race of two threads costs only a second probe.
+        # We avoid a lock, which could be held during a fork. At worst, a race between threads sends an extra probe.
         new = _Probe(self._runtime)
         probe = self._latest.get(address)
         if probe is None or new.started_at - probe.started_at >= PROBE_EVERY_S:

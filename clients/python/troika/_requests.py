@@ -1,4 +1,4 @@
-"""What users submit, and its JSON."""
+"""The types for submitting tasks, and their JSON encoding."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Source = str | os.PathLike[str] | bytes
 
 @runtime_checkable
 class HasId(Protocol):
-    """A task or a result of either client."""
+    """Anything with a task ID, such as a task or result from either client."""
 
     @property
     def id(self) -> str: ...
@@ -28,16 +28,16 @@ TaskLike = HasId | UUID | str
 
 
 class Options(TypedDict, total=False):
-    """The options of a task. The cluster refuses one that it does not know.
+    """The options for a task. The cluster rejects unknown options.
 
     Attributes:
-        files: By name, a path or bytes to upload, or a reference: `{"file_id": …}` or `{"url": …, "sha256": …, "bytes":
-            …}`.
-        after: The parents, whose results the prover gets as files. Those of a list are named `part-000`, `part-001` and
-            so on.
-        expect: Values that the proof must state.
-        sealed: `{"recipient": …, "envelope": …}`, with an envelope that you have encrypted with age.
-        requires: Labels that the worker must have.
+        files: The input files, by name. Each is a path or bytes to upload, or a reference in the form `{"file_id": …}`
+            or `{"url": …, "sha256": …, "bytes": …}`.
+        after: Tasks that must complete first. The prover receives their results as files. If you pass a list, the files
+            are named `part-000`, `part-001` and so on.
+        expect: The public signals or program output that the proof must have.
+        sealed: `{"recipient": …, "envelope": …}`, where the envelope is the input that you encrypted with age.
+        requires: The labels that a worker must have to receive the task.
         deadline: When the task expires.
     """
 
@@ -56,7 +56,7 @@ class Options(TypedDict, total=False):
 
 
 class Request:
-    """An item of a batch that has options of its own."""
+    """A batch item with its own options."""
 
     def __init__(self, input: Mapping[str, Any] | None = None, **options: Unpack[Options]) -> None:
         self.input, self.options = input, options
@@ -71,7 +71,7 @@ def id_of(task: TaskLike) -> str:
 
 
 def segment_of(name: str) -> str:
-    """Encodes an id or a name for a path. The refused ones would lead to another route."""
+    """Encodes an ID or name as a path segment, rejecting values that would resolve to a different route."""
     if name in ("", ".", ".."):
         raise ValueError(f"{name!r} is not a valid ID or name")
     return quote(name, safe="")
@@ -82,7 +82,7 @@ def instant_of(time: datetime) -> str:
 
 
 def fields_of(input: Mapping[str, Any] | None, options: Mapping[str, Any]) -> dict[str, Any]:
-    """The body of a submission, except that its files are not uploaded yet."""
+    """Builds the body of a submission. Its files still need to be uploaded."""
     fields: dict[str, Any] = {name: value for name, value in options.items() if value is not None}
     fields["input"] = {} if input is None else input
     if isinstance(deadline := fields.get("deadline"), datetime):
@@ -105,7 +105,7 @@ def encode(value: Any) -> bytes:
 
 
 def _plain(value: Any) -> Any:
-    """Converts ids, and the arrays and numbers of libraries such as NumPy."""
+    """Makes UUIDs JSON-serializable, along with arrays and numbers from libraries such as NumPy."""
     if isinstance(value, UUID):
         return str(value)
     if not hasattr(value, "tolist"):

@@ -1,8 +1,9 @@
-"""What differs between blocking code and asyncio.
+"""Abstracts over the differences between blocking code and asyncio.
 
-All rules of the clients are written once, as coroutines that wait only through a `Runtime`. With `AsyncioRuntime` they
-are ordinary coroutines. With `BlockingRuntime` each wait blocks the thread, so they never suspend, and `run_blocking`
-runs them without an event loop. That also works inside another event loop, after a fork, and while Python exits.
+The client logic is written once, as coroutines that only wait through a `Runtime`. With `AsyncioRuntime`, they are
+ordinary coroutines. With `BlockingRuntime`, each wait blocks the thread instead of suspending, so `run_blocking` can
+run them without an event loop. That works even inside another event loop, after a fork, and during interpreter
+shutdown.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ class Signal(Protocol):
     """Wakes one waiter, which must then check its own condition."""
 
     def set(self) -> None:
-        """Any thread may call this."""
+        """Wakes the waiter. Safe to call from any thread."""
 
     async def wait(self, seconds: float) -> None:
         """Returns when the signal is set or the time has passed, and clears the signal."""
@@ -44,12 +45,12 @@ class Runtime(Protocol):
     def signal(self) -> Signal: ...
 
     def start(self, work: Coroutine[Any, Any, T], ended: Signal) -> Activity[T]:
-        """Runs `work` concurrently, and sets the signal when it has ended."""
+        """Runs `work` concurrently, and sets `ended` when it finishes."""
 
     async def sleep(self, seconds: float) -> None: ...
 
     async def offload(self, function: Callable[..., T], *arguments: Any) -> T:
-        """Calls a function that uses the disk or much processor time."""
+        """Calls a function that does disk I/O or heavy computation, without blocking the asyncio client's loop."""
 
 
 def run_blocking(work: Coroutine[Any, Any, T]) -> T:
@@ -81,7 +82,7 @@ class _BlockingSignal:
 
 
 class _Thread(Generic[T]):
-    """Python cannot interrupt a thread, so a cancelled one ends after its current wait."""
+    """Runs a coroutine in a thread. Threads can't be interrupted, so canceling takes effect after the current wait."""
 
     def __init__(self, work: Coroutine[Any, Any, T], ended: Signal) -> None:
         self.is_cancelled = False
@@ -90,7 +91,7 @@ class _Thread(Generic[T]):
         try:
             threading.Thread(target=context.run, args=(self._run, work, ended), name="troika", daemon=True).start()
         except RuntimeError:
-            # Python 3.12 starts no thread while it exits.
+            # Python 3.12 can't start threads during interpreter shutdown, so run the work inline.
             context.run(self._run, work, ended)
 
     def _run(self, work: Coroutine[Any, Any, T], ended: Signal) -> None:
@@ -152,7 +153,7 @@ class _AsyncioTask(Generic[T]):
         self._task.add_done_callback(self._on_done)
 
     def _on_done(self, task: asyncio.Task[T]) -> None:
-        # asyncio logs an exception that nobody has read, but that of an abandoned request is of no interest.
+        # Mark the exception as retrieved, so that asyncio doesn't log errors from abandoned requests.
         if not task.cancelled():
             task.exception()
         self._ended.set()
@@ -164,7 +165,8 @@ class _AsyncioTask(Generic[T]):
         return self._task.result()
 
     def cancel(self) -> None:
-        # A cancellation is lost if it coincides with one of the HTTP library's own, as at the end of connecting.
+        # Keep canceling until the task is done. A cancellation is lost if it coincides with one inside the HTTP
+        # library, as happens when a connection is established.
         loop = self._task.get_loop()
         if not loop.is_closed() and self._task.cancel():
             loop.call_later(CANCEL_AGAIN_S, self.cancel)

@@ -1,4 +1,4 @@
-"""Writes a result so that a failure leaves no half of it, and destroys no earlier version."""
+"""Saves a result so that a failure can't leave a partial file or destroy the previous version."""
 
 from __future__ import annotations
 
@@ -13,23 +13,25 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import IO
 
-# A file can be writable although it cannot be replaced: it is mounted into a container, or belongs to another user.
+# After these errors, we write in place. A file can be writable but not replaceable if it is mounted into a container or
+# belongs to another user.
 NOT_REPLACEABLE = (errno.EACCES, errno.EBUSY, errno.EPERM, errno.EROFS)
 STAGED_IN_MEMORY_BYTES_MAX = 16 * 2**20
 STDOUT = 1
 
 
 class Destination:
-    """Stages bytes for a path. Nothing reaches the path before `commit`.
+    """Stages the contents of a file, and only writes them to its path on `commit`.
 
-    A regular file is replaced, and keeps its owner and mode. A new file is private. A symbolic link stays, and its
-    target is replaced. Anything else, such as a pipe, is written into.
+    An existing regular file is replaced, keeping its owner and mode. A new file is readable only by its owner. Symbolic
+    links are followed. Anything else, such as a pipe, is written in place.
     """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         self._path, self._target = path, os.path.realpath(path)
         self._partial: str | None = None
-        # `commit` can run on another thread while a cancellation calls `discard`. The first of them cleans up.
+        # `commit` may be running on another thread when a cancellation calls `discard`. Whichever acquires this lock
+        # first does the cleanup.
         self._ending = threading.Lock()
         self._staged = self._open_stage()
 
@@ -68,7 +70,7 @@ class Destination:
     def _replace(self, partial: str) -> bool:
         self._staged.flush()
         os.fsync(self._staged.fileno())
-        # Windows renames no open file.
+        # Windows can't rename an open file.
         self._staged.close()
         try:
             with suppress(FileNotFoundError):
@@ -86,7 +88,7 @@ class Destination:
             shutil.copyfileobj(staged, file)
 
     def _clean_up(self) -> None:
-        # Closing writes the buffer, which fails again on a full disk.
+        # Closing flushes the buffer, which fails again if the disk is full.
         with suppress(OSError):
             self._staged.close()
         if self._partial is not None:
@@ -110,7 +112,7 @@ def _is_stdout(path: str | os.PathLike[str]) -> bool:
 
 @contextmanager
 def _opened_in_place(path: str | os.PathLike[str]) -> Iterator[IO[bytes]]:
-    # Opening /dev/stdout anew would erase what was printed to a file, and fails for a socket.
+    # Duplicate stdout instead of reopening /dev/stdout, which would truncate a redirected file and fail for a socket.
     is_stdout = _is_stdout(path)
     if is_stdout:
         sys.stdout.flush()

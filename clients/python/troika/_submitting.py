@@ -71,7 +71,7 @@ class Submitter:
             try:
                 answers = await self._submit_chunk([items[index].body for index in chunk])
             except Error as error:
-                # After an outage, each further chunk would wait as long again.
+                # In an outage, fail all the remaining items instead of waiting out the retry period for each chunk.
                 failed = left if error.retryable else chunk
                 results.update(dict.fromkeys(failed, error))
                 left = left[len(failed) :]
@@ -120,9 +120,10 @@ class Submitter:
     async def _upload_files(
         self, fields: Mapping[str, Any], contents: dict[Source, dict[str, Any]], held: list[str]
     ) -> dict[str, Any]:
-        """Returns the references by name. Each task needs one hold of its own on each file, which is added to `held`.
+        """Uploads a task's files, and returns their references by name.
 
-        `contents` has the hashes of the sources that earlier tasks of the batch have named.
+        Each task needs its own hold on each file, and we record those in `held`. `contents` caches the files' hashes
+        across a batch.
         """
         references: dict[str, Any] = {}
         uploaded: dict[str, dict[str, Any]] = {}
@@ -137,7 +138,7 @@ class Submitter:
                 uploaded[sha256] = await self._files.upload(source, contents[source])
                 held.append(uploaded[sha256]["file_id"])
             references[name] = dict(uploaded[sha256])
-            # Some provers choose a format by the extension. That of a sealed file is in the envelope.
+            # Some provers detect the format from the extension. A sealed file's extension belongs in the envelope.
             extension = "" if isinstance(source, bytes) or "sealed" in fields else Path(source).suffix
             if EXTENSION.fullmatch(extension):
                 references[name]["extension"] = extension
@@ -158,7 +159,7 @@ def _is_outcome(item: Any) -> bool:
 
 
 def _first_chunk(indexes: list[int], items: list[_Prepared]) -> Iterator[int]:
-    """As many items as one request can have, and at least one."""
+    """Yields the indexes of as many items as fit in one request, and always at least one."""
     size = 0
     for count, index in enumerate(indexes[:BATCH_ITEMS_MAX]):
         size += len(items[index].body)

@@ -41,10 +41,10 @@ use target::Target;
 pub use waits::{Adder, Ended, Waits};
 
 const LONG_POLL_TIME: Duration = Duration::from_secs(25);
-/// The slowest routes, such as the removal of a member, take this long.
+/// Extra timeout for the slowest routes, such as removing a replica.
 const SLOW_ROUTE_TIME: Duration = Duration::from_secs(50);
 
-/// A connection to a cluster. Its clones share it, and its warnings go to the crate `log`.
+/// A client for a Troika cluster. Clones share the same connections, and warnings are logged through the `log` crate.
 ///
 /// ```no_run
 /// # async fn prove() -> Result<(), troika::Error> {
@@ -61,38 +61,38 @@ pub struct Client {
     channel: Arc<Channel>,
 }
 
-/// The main fields of a task. [`Client::call`] reads the others.
+/// The most commonly used fields of a task. Use [`Client::call`] to read the rest.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]
 pub struct Task {
-    /// Its id.
+    /// The task's ID.
     #[serde(rename = "task_id")]
     pub id: String,
-    /// The name of its circuit.
+    /// The name of the task's circuit.
     pub circuit: String,
-    /// Such as `pending`, `in_progress` or `completed`.
+    /// The task's status, such as `pending`, `in_progress` or `completed`.
     pub status: String,
-    /// The name that its first submission gave it.
+    /// The name given when the task was first submitted.
     pub name: Option<String>,
-    /// The words by which it can be filtered.
+    /// Labels for filtering tasks.
     #[serde(default)]
     pub tags: Vec<String>,
-    /// When it was submitted (RFC 3339).
+    /// When the task was submitted, in RFC 3339 format.
     #[serde(default)]
     pub created_at: String,
-    /// How far the current attempt is, from 0 to 1.
+    /// The progress of the current attempt, from 0 to 1.
     pub progress: Option<f64>,
-    /// Why the task or its last attempt has failed.
+    /// Why the task or its last attempt failed.
     pub error: Option<String>,
     /// The proof, or a [`File`] for an external circuit. It is null until the task is completed.
     #[serde(default)]
     pub proof: Value,
-    /// The public signals, as decimal numbers. One that the prover determines is empty until there is a proof.
+    /// The public signals, as decimal strings. Signals that the prover computes are empty until there is a proof.
     #[serde(default, deserialize_with = "empty_if_null")]
     pub public_inputs: Vec<String>,
-    /// The output of a zkVM's program, in hexadecimal.
+    /// A zkVM program's output, in hex.
     pub public_values: Option<String>,
-    /// Only a task whose result is a file has it.
+    /// Whether the cluster verifies the result. Only set if the result is a file.
     verified: Option<bool>,
 }
 
@@ -100,7 +100,7 @@ fn empty_if_null<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<Stri
     Ok(Vec::<Option<String>>::deserialize(source)?.into_iter().map(Option::unwrap_or_default).collect())
 }
 
-/// A [`Task`] that has its result.
+/// A [`Task`] that completed successfully, with methods for fetching its result.
 #[derive(Clone, Debug)]
 pub struct Completed {
     task: Task,
@@ -108,30 +108,30 @@ pub struct Completed {
 }
 
 impl Client {
-    /// Checks the configuration. It sends no request.
+    /// Validates `config` and creates a client, without contacting the cluster.
     pub fn new(config: Config) -> Result<Self, Error> {
         Ok(Self { channel: Arc::new(Channel::new(&config)?) })
     }
 
-    /// Reads the same variables as the command line. [`Config::from_env`] names them.
+    /// Creates a client from the same environment variables as the CLI. See [`Config::from_env`] for the list.
     pub fn from_env() -> Result<Self, Error> {
         Self::new(Config::from_env())
     }
 
-    /// Uploads the task's files, submits it, and returns its id. If a task with the same content exists, that one is
-    /// returned.
+    /// Uploads a task's files, submits the task, and returns its ID. If an identical task already exists, returns that
+    /// task's ID instead.
     pub async fn submit(&self, circuit: &str, request: Request) -> Result<String, Error> {
         Ok(self.submit_detailed(circuit, request).await?.id)
     }
 
-    /// Like [`Client::submit`], and also says whether the task existed already.
+    /// Like [`Client::submit`], but also reports whether the task already existed.
     pub async fn submit_detailed(&self, circuit: &str, request: Request) -> Result<Submission, Error> {
         self.channel.submit(circuit, request).await
     }
 
-    /// Submits any number of tasks, and returns the id or the error of each, in the same order.
+    /// Submits any number of tasks, and returns an ID or an error for each, in the same order.
     ///
-    /// The whole call fails if a file cannot be uploaded, and then no task is submitted.
+    /// If a file can't be uploaded, the entire call fails and no tasks are submitted.
     pub async fn batch(
         &self,
         circuit: &str,
@@ -141,7 +141,7 @@ impl Client {
         Ok(outcomes.into_iter().map(|outcome| outcome.map(|submission| submission.id)).collect())
     }
 
-    /// Like [`Client::batch`], and also says of each task whether it existed already.
+    /// Like [`Client::batch`], but also reports whether each task already existed.
     pub async fn batch_detailed(
         &self,
         circuit: &str,
@@ -151,13 +151,13 @@ impl Client {
         self.channel.batch(requests).await
     }
 
-    /// Returns a task as it is now.
+    /// Returns a task's current state.
     pub async fn get(&self, task_id: &str) -> Result<Task, Error> {
         self.channel.json(&Call::get(task_path(task_id, ""), Expected::Task)).await
     }
 
-    /// Lists the tasks that match, newest first, and fetches each page when it is needed. [`Client::wait`] returns the
-    /// result of a listed task.
+    /// Lists the matching tasks, newest first, fetching pages on demand. Use [`Client::wait`] to get a listed task's
+    /// result.
     ///
     /// ```no_run
     /// # async fn find(client: troika::Client) -> Result<(), troika::Error> {
@@ -171,17 +171,17 @@ impl Client {
         Tasks::new(self.clone(), filter)
     }
 
-    /// Returns one page of [`Client::list`], for a service that hands the cursor to its own users.
+    /// Returns a single page of [`Client::list`], which is useful if you expose pagination to your own users.
     pub async fn page(&self, filter: &Filter) -> Result<Page, Error> {
         self.channel.page(filter).await
     }
 
-    /// Waits for the result, also through outages. Limit the time with `tokio::time::timeout`, which does not end the
-    /// task.
+    /// Waits for a task's result, retrying through outages. To limit the wait, use `tokio::time::timeout`, which
+    /// doesn't cancel the task.
     ///
     /// # Errors
     ///
-    /// [`Error::TaskFailed`] if the task has failed, was cancelled or has expired.
+    /// Returns [`Error::TaskFailed`] if the task failed, was canceled or expired.
     pub async fn wait(&self, task_id: &str) -> Result<Completed, Error> {
         loop {
             match Ended::of(self.poll(task_id, LONG_POLL_TIME).await?, self) {
@@ -192,7 +192,8 @@ impl Client {
         }
     }
 
-    /// Waits for any number of tasks on four connections, also through outages, and returns each one as it ends.
+    /// Waits for any number of tasks, and returns each one as it finishes. Uses at most four connections, and retries
+    /// through outages.
     ///
     /// ```no_run
     /// # async fn collect(client: troika::Client, ids: Vec<String>) -> Result<(), troika::Error> {
@@ -213,27 +214,27 @@ impl Client {
         waits
     }
 
-    /// Returns the task when it has ended, or after `wait`.
+    /// Returns the task once it finishes, or its current state after `wait`.
     async fn poll(&self, task_id: &str, wait: Duration) -> Result<Task, Error> {
         let path = task_path(task_id, &format!("?wait={}", wait.as_secs()));
         self.channel.json_within(&Call { wait, ..Call::get(path, Expected::Task) }, Duration::MAX).await
     }
 
-    /// Ends a task, and stops its prover.
+    /// Cancels a task and stops its prover.
     pub async fn cancel(&self, task_id: &str) -> Result<(), Error> {
         self.channel.json::<Value>(&Call::post(task_path(task_id, "/cancel"), "", Expected::Task)).await.map(drop)
     }
 
-    /// Queues a task again that has failed, was cancelled or has expired.
+    /// Requeues a failed, canceled or expired task.
     pub async fn retry(&self, task_id: &str) -> Result<(), Error> {
         self.channel.json::<Value>(&Call::post(task_path(task_id, "/retry"), "", Expected::Task)).await.map(drop)
     }
 
-    /// Deletes a task that has ended, with its input and its result. Cancel an open task first.
+    /// Deletes a finished task, including its input and result. To delete an unfinished task, cancel it first.
     pub async fn delete(&self, task_id: &str) -> Result<(), Error> {
         let call = Call { method: reqwest::Method::DELETE, ..Call::get(task_path(task_id, ""), Expected::NoContent) };
         match self.channel.send(&call, self.channel.retry_for).await {
-            // An earlier attempt has deleted the task, and its answer was lost.
+            // Assume that an earlier attempt deleted the task, and that its response was lost.
             Err(problem) if problem.code == "task-not-found" && call.had_unknown_outcome.load(Ordering::Relaxed) => {
                 Ok(())
             }
@@ -241,13 +242,13 @@ impl Client {
         }
     }
 
-    /// Sends the parts of a file that the cluster lacks. The cluster holds the file until something names it, for a day
-    /// at most. A submission does this by itself.
+    /// Uploads a file, skipping any parts that the cluster already has. The cluster holds the file for up to a day,
+    /// until a task or circuit uses it. Submitting a task uploads its files automatically.
     pub async fn upload(&self, path: impl AsRef<Path>) -> Result<File, Error> {
         self.upload_source(&Source::Path(path.as_ref().into())).await
     }
 
-    /// Like [`Client::upload`], for bytes in memory.
+    /// Like [`Client::upload`], but uploads content from memory.
     pub async fn upload_bytes(&self, content: impl Into<Vec<u8>>) -> Result<File, Error> {
         self.upload_source(&Source::Memory(content.into().into())).await
     }
@@ -257,21 +258,24 @@ impl Client {
         Ok(File { id: Some(self.channel.upload(source, &content).await?), ..content })
     }
 
-    /// Saves a file of the cluster, of which the id is enough. The path changes only once the hash is right.
+    /// Saves a file from the cluster to `path`. Only the file's ID is required. Nothing is written to `path` until the
+    /// hash has been verified.
     ///
-    /// Only you can read a new file, and an existing one keeps its mode. A symbolic link stays, and its target is
-    /// replaced. A pipe or a device gets the bytes from a temporary file.
+    /// A new file is readable only by its owner, and an existing file keeps its permissions. Symbolic links are
+    /// followed. If `path` is a pipe or a device, the download is staged in a temporary file.
     pub async fn download(&self, file: &File, path: impl AsRef<Path>) -> Result<(), Error> {
         self.channel.download(file, path.as_ref()).await
     }
 
-    /// Reads a file of the cluster into memory, and checks its hash.
+    /// Downloads a file into memory and verifies its hash.
     pub async fn download_bytes(&self, file: &File) -> Result<Vec<u8>, Error> {
         self.channel.download_bytes(file).await
     }
 
-    /// Calls any route that answers with JSON, with the same repeats as the other methods. Give `&()` for no body. An
-    /// empty answer reads as `()`, and `Box<RawValue>` keeps all digits.
+    /// Calls any API route that returns JSON, with the same retries and failover as the other methods.
+    ///
+    /// Pass `&()` to send no body. An empty response deserializes as `()`. To keep large numbers exact, deserialize
+    /// into `Box<RawValue>`.
     ///
     /// ```no_run
     /// # async fn list(client: troika::Client) -> Result<(), troika::Error> {
@@ -287,7 +291,7 @@ impl Client {
         self.channel.json(&any_call(method, path, body)?).await
     }
 
-    /// Like [`Client::call`], for an answer that is not JSON.
+    /// Like [`Client::call`], but returns the raw response body.
     pub async fn call_raw(&self, method: &str, path: &str, body: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, Error> {
         Ok(self.channel.send(&any_call(method, path, body)?, self.channel.retry_for).await?.body)
     }
@@ -313,8 +317,11 @@ impl fmt::Debug for Client {
 }
 
 impl Completed {
-    /// Saves a result that is a file, as [`Client::download`] does. Any other result becomes JSON with the task's id,
-    /// the proof and what it states. snarkjs needs [`Task::proof`] and [`Task::public_inputs`] as two files instead.
+    /// Saves the result to `path`.
+    ///
+    /// If the result is a file, this behaves like [`Client::download`]. Otherwise, it writes a JSON object with the
+    /// task's ID, proof and public values. For snarkjs, write [`Task::proof`] and [`Task::public_inputs`] to separate
+    /// files instead.
     pub async fn save(&self, path: impl AsRef<Path>) -> Result<(), Error> {
         match self.result_file()? {
             Some(file) => self.client.download(&file, path).await,
@@ -322,7 +329,7 @@ impl Completed {
         }
     }
 
-    /// Returns the bytes that [`Completed::save`] would write. They never touch this machine's disk.
+    /// Returns the bytes that [`Completed::save`] would write, without writing anything to disk.
     pub async fn bytes(&self) -> Result<Vec<u8>, Error> {
         match self.result_file()? {
             Some(file) => self.client.download_bytes(&file).await,
@@ -330,8 +337,9 @@ impl Completed {
         }
     }
 
-    /// Fetches the arguments of the circuit's verifier contract, as a tuple of your types. The circuit needs a key on
-    /// BN254. Each value is deserialized from a string with `0x`, as alloy's types are with its feature `serde`:
+    /// Fetches the arguments for the circuit's verifier contract, as a tuple of types that you choose. The circuit's
+    /// key must use BN254. Each value is deserialized from a 0x-prefixed hex string, which works with alloy's types if
+    /// you enable its `serde` feature:
     ///
     /// | proof | `Arguments` for N public signals |
     /// |---|---|
@@ -340,7 +348,7 @@ impl Completed {
     /// | FFLONK | `([B256; 24], [U256; N])` |
     /// | gnark's PLONK, or commitments | `(Bytes, Vec<U256>)` |
     ///
-    /// serde fills arrays of up to 32 elements, so take more signals as a `Vec`.
+    /// serde only supports arrays of up to 32 elements, so use a `Vec` if there are more signals.
     pub async fn calldata<Arguments: DeserializeOwned>(&self) -> Result<Arguments, Error> {
         let call = Call::get(task_path(&self.id, "/proof?file=calldata"), Expected::Calldata);
         let answer = self.client.channel.send(&call, self.client.channel.retry_for).await?;

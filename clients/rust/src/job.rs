@@ -1,5 +1,5 @@
-//! Makes a function a prover that keeps its keys loaded. Its entry in the provers file has `"job": "{job}"`
-//! and `"strict": true`.
+//! Runs a function as a long-lived prover, which can keep its keys loaded between tasks. Set `"job": "{job}"` and
+//! `"strict": true` in its entry in the provers file.
 //!
 //! ```no_run
 //! use troika::job::{self, Failure, Job};
@@ -39,7 +39,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 
 const NO_PROOF: i32 = 65;
-/// The pool limits the length of an answer, so a message keeps only this many bytes of each end.
+/// The pool limits the size of a response, so we keep only this many bytes from each end of a long message.
 const MESSAGE_END_BYTES: usize = 4_000;
 
 /// The line that the pool writes for `{job}`.
@@ -57,38 +57,38 @@ struct Line {
     expect: Option<Expect>,
 }
 
-/// A later pool may know further conditions.
+/// Deserializes `expect`, ignoring any conditions that a newer pool may add.
 fn known_expect<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Expect>, D::Error> {
     Ok(serde_json::from_value(serde_json::Value::deserialize(deserializer)?).ok())
 }
 
-/// A task's condition on the public values of a zkVM, in hexadecimal with `0x`.
+/// A task's condition on a zkVM program's public values, as 0x-prefixed hex.
 ///
-/// The cluster refuses a proof that misses the condition, so a prover can check it first and save the proof.
+/// The cluster rejects proofs that don't satisfy it, so check it before proving to avoid wasted work.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq)]
 #[serde(rename_all = "lowercase")]
 pub enum Expect {
     /// The hash of the public values.
     Sha256(String),
-    /// What the public values begin with.
+    /// The required prefix of the public values.
     Prefix(String),
 }
 
-/// One attempt at a task. The pool deletes the task's files when the attempt has ended.
+/// One attempt to prove a task. The pool deletes the task's files when the attempt finishes.
 #[derive(Debug)]
 pub struct Job<Input = IgnoredAny> {
-    /// The task's input. One that does not fit the type fails the task, as an input without a proof.
+    /// The task's deserialized input. If it doesn't match this type, the task fails as with [`Failure::no_proof`].
     ///
-    /// Take numbers above 128 bits as `Box<RawValue>`, because `serde_json::Value` rounds them. An input that was given by its URL
-    /// reads as `null`, and its bytes are at [`Job::input_path`].
+    /// Use `Box<RawValue>` for numbers wider than 128 bits, because `serde_json::Value` rounds them. An input that was
+    /// submitted by URL deserializes as `null`; read it from [`Job::input_path`] instead.
     pub input: Input,
     line: Line,
 }
 
 impl<Input: DeserializeOwned> Job<Input> {
-    /// Makes a job for a unit test of a prover, from the task's input as JSON. Write the task's files into [`Job::files`].
+    /// Creates a job for unit-testing a prover, from the task's JSON input. Write the task's files into [`Job::files`].
     ///
-    /// The results go to `output`, `proof.json` and `public.json` in `directory`.
+    /// The result paths are `output`, `proof.json` and `public.json` in `directory`.
     ///
     /// ```
     /// use troika::job::{Failure, Job};
@@ -123,35 +123,35 @@ impl<Input: DeserializeOwned> Job<Input> {
 }
 
 impl<Input> Job<Input> {
-    /// Gives the job of a test a file of the circuit.
+    /// Adds a circuit file to a test job.
     pub fn with_artifact(mut self, name: impl Into<String>, path: impl Into<PathBuf>) -> Self {
         self.line.artifacts.insert(name.into(), path.into());
         self
     }
 
-    /// Gives the job of a test a [`Job::program_vkey`].
+    /// Sets a test job's [`Job::program_vkey`].
     pub fn with_program_vkey(mut self, key: impl Into<String>) -> Self {
         self.line.program_vkey = Some(key.into());
         self
     }
 
-    /// Gives the job of a test a [`Job::expect`].
+    /// Sets a test job's [`Job::expect`].
     pub fn with_expect(mut self, expect: Expect) -> Self {
         self.line.expect = Some(expect);
         self
     }
 
-    /// The id of the task.
+    /// The task's ID.
     pub fn task_id(&self) -> &str {
         &self.line.task_id
     }
 
-    /// The file with the task's input.
+    /// The path of the task's input file.
     pub fn input_path(&self) -> &Path {
         &self.line.input
     }
 
-    /// A file of the task, or the result of its parent with this name. A task that lacks it has no proof.
+    /// Returns the path of the input file or parent result with this name, or [`Failure::no_proof`] if there is none.
     pub fn file(&self, name: &str) -> Result<PathBuf, Failure> {
         let path = self.line.files.join(name);
         path.try_exists()?
@@ -159,23 +159,23 @@ impl<Input> Job<Input> {
             .ok_or_else(|| Failure::no_proof(format!("the task has no file named {name}")))
     }
 
-    /// The folder with all files of the task and the results of its parents, by name.
+    /// The directory that contains the task's files and its parents' results, each under its name.
     pub fn files(&self) -> &Path {
         &self.line.files
     }
 
-    /// A file of the circuit, such as its proving key.
+    /// Returns the path of one of the circuit's files, such as its proving key.
     pub fn artifact(&self, name: &str) -> Result<&Path, Failure> {
         let path = self.line.artifacts.get(name).map(PathBuf::as_path);
         path.ok_or_else(|| format!("the circuit has no file named {name}").into())
     }
 
-    /// Where to write the result of an external circuit, as a file or a folder.
+    /// Where to write the result of an external circuit, as a file or a directory.
     pub fn output(&self) -> &Path {
         &self.line.output
     }
 
-    /// Where to write a proof that the cluster verifies. For a zkVM, the file has the whole result as a JSON object.
+    /// Where to write a proof that the cluster verifies. For a zkVM, write the entire result here as a JSON object.
     pub fn proof(&self) -> &Path {
         &self.line.proof
     }
@@ -185,62 +185,64 @@ impl<Input> Job<Input> {
         &self.line.public
     }
 
-    /// The key of the zkVM program that the circuit is registered with, as `0x…`. A pool before 0.6.0 names none.
+    /// The key of the circuit's registered zkVM program, as 0x-prefixed hex. Always `None` with pools older than 0.6.0.
     pub fn program_vkey(&self) -> Option<&str> {
         self.line.program_vkey.as_deref()
     }
 
-    /// The task's condition on the public values of a zkVM. A pool before 0.6.0 names none.
+    /// The task's condition on a zkVM program's public values. Always `None` with pools older than 0.6.0.
     pub fn expect(&self) -> Option<&Expect> {
         self.line.expect.as_ref()
     }
 
-    /// Shows clients how far the proof is, from 0 to 1.
+    /// Reports the proof's progress to clients, as a fraction from 0 to 1.
     pub fn progress(&self, share: f64) {
-        // The first line break ends an unfinished line, such as that of a progress bar.
+        // The leading newline terminates any partial line, such as a progress bar.
         let line = format!("\nprogress {:.3}\n", share.clamp(0.0, 1.0));
-        // A lost report must not fail the proof.
+        // Ignore write errors, because a lost progress report must not fail the proof.
         let _ = io::stderr().write_all(line.as_bytes());
     }
 }
 
-/// Why an attempt has failed, and whose fault that is. Clients can read the message, so keep secrets out of it.
+/// Why an attempt failed, and what was at fault. Clients can read the message, so keep secrets out of it.
 ///
-/// `?` makes one of an error, also of `anyhow` or `eyre`. Such a failure spends one of the task's attempts. Only a
-/// `Box<dyn Error + Send + Sync>` needs [`Failure::other`]. For the opposite direction, see [`Failure::into_error`].
+/// `?` converts most errors into a `Failure`, including those from `anyhow` and `eyre`. Such failures normally count
+/// toward the task's `max_attempts`. For a `Box<dyn Error + Send + Sync>`, use [`Failure::other`]. To convert in the
+/// other direction, use [`Failure::into_error`].
 #[derive(Debug)]
 pub struct Failure {
     message: String,
     verdict: Verdict,
 }
 
-/// The fields of the answer that say whose fault a failure is.
+/// The response fields that tell the pool what was at fault.
 #[derive(Clone, Debug, Serialize)]
 struct Verdict {
-    /// Negative for a signal.
+    /// The exit code to report. A negative code is a signal number.
     exit: i32,
-    /// The prover's own key, if that is not the circuit's.
+    /// The key of the prover's program, if it differs from the circuit's.
     #[serde(skip_serializing_if = "Option::is_none")]
     program_vkey: Option<String>,
 }
 
 impl Failure {
-    /// No machine can prove this input, so the task fails at once.
+    /// Reports that the input can't be proved on any machine. The task fails immediately.
     pub fn no_proof(reason: impl fmt::Display) -> Self {
         Self::new(reason, NO_PROOF)
     }
 
-    /// This machine cannot prove the task. The task spends no attempt, and the pool starts the program anew.
+    /// Reports that this machine is at fault. The attempt doesn't count, and the pool restarts the prover.
     pub fn machine(reason: impl fmt::Display) -> Self {
         Self::new(reason, 71)
     }
 
-    /// The cause will pass, as a lost connection does. The task spends no attempt.
+    /// Reports a temporary failure, such as a lost connection. The attempt doesn't count.
     pub fn transient(reason: impl fmt::Display) -> Self {
         Self::new(reason, 75)
     }
 
-    /// This prover has another program than [`Job::program_vkey`] names. The task spends no attempt, and the pool pauses the circuit.
+    /// Reports that the prover's program doesn't match [`Job::program_vkey`]. The attempt doesn't count, and the pool
+    /// pauses the circuit.
     pub fn other_program(own_key: impl fmt::Display, circuit_key: impl fmt::Display) -> Self {
         let mut failure = Self::transient(format!(
             "this prover's program has the key {own_key}, but the circuit's program_vkey is {circuit_key}"
@@ -249,20 +251,21 @@ impl Failure {
         failure
     }
 
-    /// Does what `?` does, for a `Box<dyn Error + Send + Sync>`: write `.map_err(Failure::other)?`.
+    /// Converts a `Box<dyn Error + Send + Sync>`, which `?` can't do on its own. Use it as `.map_err(Failure::other)?`.
     pub fn other(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::from(error.into() as Box<dyn Error>)
     }
 
-    /// Makes an [`Error`], for a function that returns `anyhow::Result`: write `job.file("trace").map_err(Failure::into_error)?`.
+    /// Converts this into an [`Error`], for use in a function that returns `anyhow::Result`:
+    /// `job.file("trace").map_err(Failure::into_error)?`.
     ///
-    /// When `?` makes a failure of that error again, it still says whose fault it is. `Failure` cannot be an `Error` itself,
-    /// because Rust would then not let `?` convert other errors.
+    /// If `?` later converts the error back, the kind of failure is preserved. `Failure` can't implement `Error`
+    /// itself, because that would conflict with its blanket conversion from other errors.
     pub fn into_error(self) -> impl Error + Send + Sync + 'static {
         AsError(self)
     }
 
-    /// Whether the task fails at once, as after [`Failure::no_proof`].
+    /// Whether this failure fails the task immediately, like those created by [`Failure::no_proof`].
     pub fn is_no_proof(&self) -> bool {
         self.verdict.exit == NO_PROOF
     }
@@ -285,7 +288,7 @@ impl fmt::Display for Failure {
 }
 
 impl<E: Into<Box<dyn Error>>> From<E> for Failure {
-    /// Keeps the causes, because the pool recognises a full disk or a lack of memory by their words.
+    /// Includes the error's sources in the message, which the pool scans for signs of a full disk or too little memory.
     fn from(error: E) -> Self {
         let error: Box<dyn Error> = error.into();
         let causes = std::iter::successors(Some(error.as_ref()), |&cause| cause.source());
@@ -301,7 +304,8 @@ impl From<Failure> for Box<dyn Error + Send + Sync> {
     }
 }
 
-/// Its source is the verdict, because `anyhow` hides the type of an outermost error, but not that of a source.
+/// Wraps a `Failure` as an `Error`. It exposes the verdict as its source, because `anyhow` prevents downcasting the
+/// outermost error but not its sources.
 #[derive(Debug)]
 struct AsError(Failure);
 
@@ -325,31 +329,33 @@ impl fmt::Display for Verdict {
 
 impl Error for Verdict {}
 
-/// Fails unless a child process has succeeded: `job::check_exit(Command::new("prover").status())?`.
+/// Returns a failure unless a child process succeeded: `job::check_exit(Command::new("prover").status())?`.
 ///
-/// Let the child inherit stderr, as `status` does. The pool then judges the failure as if it had run that program itself, except
-/// that only [`Failure::no_proof`] fails a task at once.
+/// Let the child inherit stderr, as `status` does. The pool then classifies the failure as if it had run that program
+/// itself, except that only [`Failure::no_proof`] fails a task immediately.
 pub fn check_exit(status: io::Result<ExitStatus>) -> Result<(), Failure> {
-    // A shell gives this code to a program that it cannot start, and the pool blames the machine for it.
+    // Shells use 127 for a program that can't be started, and the pool treats it as a machine fault.
     let status = status.map_err(|error| Failure::new(format!("a child process failed to start: {error}"), 127))?;
     if status.success() {
         return Ok(());
     }
-    // Another program may mean something else by 65, which would fail the task for good.
+    // Don't forward 65. It would fail the task permanently, and the child may mean something else by it.
     let exit = status.signal().map(|signal| -signal).or(status.code().filter(|&code| code != NO_PROOF));
     Err(Failure::new(format!("a child process failed with {status}"), exit.unwrap_or(1)))
 }
 
-/// Calls `prove` for each task, until the pool closes stdin. The function writes its result to the paths of the [`Job`].
+/// Runs a long-lived prover, calling `prove` for each task until the pool closes stdin.
 ///
-/// A panic fails only its attempt. The working directory is restored after each job.
+/// `prove` must write its result to the paths in the [`Job`]. A panic only fails the current attempt. The working
+/// directory is restored after each job.
 ///
-/// From this call on, all that the process prints to stdout goes to stderr, and its stdin is empty.
-/// Before the call, print no JSON object to stdout: the pool would take it for an answer.
+/// `serve` uses stdin and stdout to talk to the pool, so the rest of the process sees an empty stdin and has its stdout
+/// redirected to stderr. Don't print a JSON object to stdout before calling `serve`, because the pool would mistake it
+/// for a response.
 ///
 /// # Errors
 ///
-/// Fails if stdin or stdout breaks, or if the entry in the provers file does not have `"job": "{job}"`.
+/// Fails on an I/O error on stdin or stdout, or if the entry in the provers file doesn't include `"job": "{job}"`.
 pub fn serve<Input, Prove>(mut prove: Prove) -> io::Result<()>
 where
     Input: DeserializeOwned,
@@ -369,9 +375,9 @@ where
             Ok(()) => serde_json::json!({}),
             Err(failure) => failure.into_answer(),
         };
-        // The pool deletes the task's folder. If the first directory is gone too, the answer still holds.
+        // Leave the task's directory, which the pool is about to delete. The response is valid even if this fails.
         let _ = env::set_current_dir(&home);
-        // The first line break ends what the program may have printed before this call.
+        // The leading newline terminates any partial line that the program printed before calling `serve`.
         answers.write_all(format!("\n{answer}\n").as_bytes())?;
     }
     Ok(())
@@ -381,7 +387,7 @@ fn read_input<Input: DeserializeOwned>(path: &Path) -> Result<Input, Failure> {
     let is_json = path.extension().is_some_and(|extension| extension == "json");
     let text = if is_json { fs::read(path)? } else { b"null".to_vec() };
     serde_json::from_slice(&text).map_err(|error| {
-        // serde quotes the value before these words, and it may be a secret.
+        // Drop everything before "expected", where serde quotes the value, because it may be private.
         let message = error.to_string();
         let reason = message.rfind("expected ").map_or(&*message, |start| &message[start..]);
         Failure::no_proof(format!("the input doesn't match the prover's input type: {reason}"))
@@ -403,7 +409,8 @@ fn panicked(payload: &(dyn std::any::Any + Send)) -> Failure {
     Failure::new(format!("panic: {}", message.unwrap_or("no message")), 101)
 }
 
-/// Points a standard stream at `target`, also for C libraries and child processes. Returns what the stream was before.
+/// Redirects a standard file descriptor to `target`, which also affects C libraries and child processes. Returns the
+/// original stream.
 fn divert(stream: impl AsFd, target: impl AsFd) -> io::Result<File> {
     extern "C" {
         fn dup2(from: c_int, to: c_int) -> c_int;

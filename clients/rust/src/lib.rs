@@ -1,5 +1,7 @@
-//! Troika is a job queue for zero-knowledge proofs. `Client` submits tasks and fetches their results, on tokio.
-//! [`job::serve`] makes a function a prover of the pool, and also works without the feature `client`.
+//! A client for Troika, the job queue for zero-knowledge proofs.
+//!
+//! Use `Client`, which runs on Tokio, to submit tasks and fetch their results. Use [`job::serve`] to run a function as
+//! a prover in a pool; it doesn't require the `client` feature.
 
 #[cfg(unix)]
 pub mod job;

@@ -1,4 +1,5 @@
-//! A synchronous wrapper may start a new runtime for each call, which aborts the tasks of the previous one.
+//! Tests that a wait survives its runtime. A synchronous wrapper may create a new runtime for each call, and dropping
+//! the previous one aborts its tasks.
 #![cfg(feature = "client")]
 
 use std::error::Error;
@@ -16,7 +17,7 @@ fn a_wait_polls_again_after_its_runtime_has_ended() -> Result<(), Box<dyn Error>
     listener.set_nonblocking(true)?;
     let urls = vec![format!("http://{}", listener.local_addr()?)];
     let mut waits = Client::new(Config { urls, ..Config::default() })?.wait_many([ID]);
-    // There are more runtimes than long polls, so each aborted poll must free its place.
+    // Use more runtimes than there are long polls, to check that each aborted poll frees its slot.
     for _ in 0..5 {
         let receive_poll = async {
             let (mut connection, _) = TcpListener::from_std(listener.try_clone()?)?.accept().await?;

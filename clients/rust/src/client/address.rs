@@ -1,4 +1,4 @@
-//! One attempt of a request at one address of the cluster.
+//! Sends a single attempt of a request to one of the cluster's addresses.
 
 use std::convert::Infallible;
 use std::ops::Range;
@@ -19,17 +19,17 @@ use super::answer::{Answer, Expected};
 use super::connection_errors::{certificate_advice, explain};
 use super::Problem;
 
-/// The router answers within five seconds, plus the time of a long poll.
+/// The base timeout. The router responds within five seconds, plus the duration of any long poll.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const PROBE_TIME: Duration = Duration::from_secs(3);
 const STALL_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 const SLOWEST_BYTES_PER_SECOND: u64 = 10_000;
 const PIECE_BYTES: usize = 16 << 10;
-/// The largest error of Troika lists the missing parts of a file.
+/// The size limit for error responses. Troika's largest error lists the missing parts of a file.
 const ERROR_BYTES_MAX: u64 = 1 << 20;
 
-/// A transfer without progress for this long has stalled. Only Troika's own tests change it.
+/// How long a transfer may make no progress before it is retried. It is only public so that tests can shorten it.
 #[doc(hidden)]
 pub static STALL_MS: AtomicU64 = AtomicU64::new(60_000);
 
@@ -39,15 +39,15 @@ pub(super) struct Call {
     pub path: String,
     pub body: Bytes,
     pub expected: Expected,
-    /// How much longer than others the route may take.
+    /// Added to the normal timeout, for long polls and slow routes.
     pub wait: Duration,
-    /// Asks for these bytes of a file, unless it is empty.
+    /// The byte range to download, or an empty range for other requests.
     pub range: Range<u64>,
     /// An error with this code is not retried, because the caller has a fallback.
     pub fallback_code: Option<&'static str>,
     /// How many attempts have stalled so far.
     pub stalls: AtomicU32,
-    /// Whether an attempt has failed that may have had its effect.
+    /// Whether a failed attempt may still have taken effect.
     pub had_unknown_outcome: AtomicBool,
 }
 
@@ -60,7 +60,7 @@ impl Call {
         Self { method: Method::POST, body: body.into(), ..Self::get(path, expected) }
     }
 
-    /// An id or a name that is empty, `.` or `..` would lead to another route.
+    /// Rejects an ID or name that is empty, `.` or `..`, which would resolve to a different route.
     pub fn check_path(&self) -> Result<(), Problem> {
         let mut segments = self.path.split('?').next().unwrap_or_default().split('/').skip(1);
         if self.expected != Expected::Anything && segments.any(|segment| matches!(segment, "" | "." | "..")) {
@@ -70,7 +70,7 @@ impl Call {
         Ok(())
     }
 
-    /// How long an attempt may go without progress. The whole attempt has no limit.
+    /// Returns how long an attempt may go without progress. Its total duration is unlimited.
     fn idle_limit(&self) -> Duration {
         let stall_time = Duration::from_millis(STALL_MS.load(Ordering::Relaxed));
         match self.expected {
@@ -90,7 +90,7 @@ impl Call {
         self.range.end - self.range.start
     }
 
-    /// Whether the body has the bytes from the start of the range, and no others.
+    /// Whether the body starts at the requested offset and stays within the requested range.
     fn is_range(&self, answer: &Answer) -> bool {
         let starts_right = answer.position().is_some_and(|(start, _)| start == self.range.start);
         let is_empty_file = answer.status == 200 && answer.body.is_empty();
@@ -98,7 +98,7 @@ impl Call {
     }
 }
 
-/// Why an attempt has failed, and the pause that the server has asked for.
+/// Why an attempt failed, and how long the server asked us to wait before retrying.
 pub(super) struct Failure {
     pub problem: Problem,
     pub retry_after: Duration,
@@ -115,7 +115,7 @@ pub(super) struct Address {
 
 pub(super) struct Probe {
     started: Instant,
-    /// Its sender is dropped when the probe ends.
+    /// Becomes true if the host responds. The sender is dropped when the probe finishes.
     is_answered: watch::Receiver<bool>,
 }
 
@@ -135,7 +135,7 @@ impl Address {
             ));
         }
         if let Some(problem) = answer.problem() {
-            // Other errors ask for a second too, but an election takes less.
+            // Ignore Retry-After for other errors. They ask for a full second, but a leader election takes less.
             let counts = matches!(&*problem.code, "overloaded" | "rate-limited");
             return Err(Failure { problem, retry_after: if counts { answer.retry_after() } else { Duration::ZERO } });
         }
@@ -143,9 +143,10 @@ impl Address {
             "returned HTTP {status}, but not from Troika (check the address and any proxy): {}",
             answer.summary(token)
         );
-        // Some proxies answer 404 while they have no host.
+        // Some proxies return 404 while they have no backend available.
         let mut failure = self.failure("unexpected-answer", &text, status, matches!(status, 404 | 408 | 429 | 499..));
-        // Cloudflare's pages for 502 and 504 ask for minutes, however short the outage is.
+        // Ignore Retry-After for other statuses. Cloudflare's 502 and 504 pages ask for minutes, even for a brief
+        // outage.
         if matches!(status, 429 | 503) {
             failure.retry_after = answer.retry_after();
         }
@@ -163,7 +164,7 @@ impl Address {
         }
         let (sender, is_answered) = watch::channel(false);
         let request = self.http.get(format!("{}/livez", self.url)).timeout(PROBE_TIME);
-        // The request that starts the probe may end before the others that await it.
+        // Spawn a task, because other requests may still need the probe after the one that started it is dropped.
         tokio::spawn(async move { sender.send_replace(request.send().await.is_ok()) });
         latest.insert(Probe { started: Instant::now(), is_answered }).is_answered.clone()
     }
@@ -187,7 +188,7 @@ impl Address {
         let bytes_max = match call.range_bytes() {
             _ if !response.status().is_success() => ERROR_BYTES_MAX,
             0 => u64::MAX,
-            // A proxy that ignores the range must not fill the memory.
+            // Limit memory use, in case a proxy ignores the range and sends the entire file.
             bytes => bytes.max(ERROR_BYTES_MAX),
         };
         let body = Vec::with_capacity(call.range_bytes() as usize);
@@ -202,7 +203,7 @@ impl Address {
                 Ok(Err(error)) => self.not_reached(&error),
                 Err(_) => stalled(),
             };
-            // A download keeps the bytes that have arrived, and asks for the rest.
+            // If a download is interrupted, keep the bytes that arrived. The caller will request the rest.
             let has_progressed = answer.status == 206 && !call.range.is_empty() && !answer.body.is_empty();
             return if has_progressed { Ok(answer) } else { Err(failure) };
         }
@@ -232,7 +233,7 @@ impl Address {
 
     fn not_reached(&self, error: &(dyn std::error::Error + 'static)) -> Failure {
         let reason = std::iter::successors(Some(error), |cause| cause.source()).last().unwrap_or(error).to_string();
-        // The error of rustls is inside an `io::Error`, which does not give it as its source.
+        // Match on the text, because the `io::Error` that wraps rustls's error doesn't expose it as its source.
         if !reason.starts_with("invalid peer certificate") {
             return self.unreachable(&explain(error, &self.url).unwrap_or(reason));
         }
@@ -247,7 +248,7 @@ impl Address {
     }
 }
 
-/// The body of a request. It reports each piece that the connection takes.
+/// A request body that signals progress each time the connection accepts a chunk.
 struct WatchedBody {
     rest: Bytes,
     progress: Arc<Notify>,

@@ -1,4 +1,4 @@
-//! Tells Troika's answers from those of a proxy, a gateway or a login page in its place.
+//! Distinguishes Troika's responses from those of a proxy, gateway or login page.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::{calldata, Problem};
 const RETRY_AFTER_SECONDS_MAX: u64 = 3_600;
 const SHOWN_CHARACTERS_MAX: usize = 200;
 
-/// What a route answers when it succeeds.
+/// The kind of response that a route returns on success.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Expected {
     #[default]
@@ -28,7 +28,7 @@ pub(super) enum Expected {
     NoContent,
     FileBytes,
     Calldata,
-    /// The user has chosen the route.
+    /// Any Troika response, for a route that the user passed to `Client::call`.
     Anything,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Answer {
     pub body: Vec<u8>,
 }
 
-/// The fields of a body. One that is not a JSON object has none.
+/// The top-level fields of a response body. Empty if the body isn't a JSON object.
 struct Fields<'body>(HashMap<String, &'body RawValue>);
 
 impl<'body> Fields<'body> {
@@ -70,7 +70,8 @@ impl Answer {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
-    /// Gateways set `X-Request-ID` too, so the body decides wherever there is one.
+    /// Whether this is the expected successful response from Troika. We go by the body whenever there is one, because
+    /// gateways also set `X-Request-ID`.
     pub fn is_success(&self, method: &Method, expected: Expected) -> bool {
         if !(200..300).contains(&self.status) {
             return false;
@@ -96,7 +97,7 @@ impl Answer {
             Expected::Calldata => calldata::parse(&self.body).is_some(),
             Expected::Anything => {
                 let is_read = *method == Method::HEAD || (*method == Method::GET && !self.body.is_empty());
-                // Proofs, metrics and exports have no field `request_id`.
+                // Proofs, metrics and exports don't have a `request_id` field.
                 let is_document = is_read && has_request_id && !self.header(CONTENT_TYPE).starts_with("text/html");
                 let is_file = *method == Method::GET && self.sha256().is_some();
                 fields.has_text("request_id") || is_no_content || is_document || is_file
@@ -104,20 +105,20 @@ impl Answer {
         }
     }
 
-    /// The error, if it is one of Troika's.
+    /// Returns the API error in this response, if it contains one from Troika.
     pub fn problem(&self) -> Option<Problem> {
         let kind: String = Fields::of(&self.body).get("type")?;
         let is_own = self.status >= 300 && kind.starts_with("urn:troika:problem:");
         is_own.then(|| serde_json::from_slice(&self.body).ok())?
     }
 
-    /// The hash of the whole file, which is its `ETag`. A proxy may have marked that as weak.
+    /// Extracts the file's SHA-256 from its `ETag`, which a proxy may have marked as weak.
     pub fn sha256(&self) -> Option<&str> {
         let tag = self.header(ETAG).trim_start_matches("W/").trim_matches('"');
         tag.get(..64).filter(|hash| hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
     }
 
-    /// Where the body begins in its file, and the size of that file.
+    /// Returns the body's offset within the file, and the file's total size.
     pub fn position(&self) -> Option<(u64, u64)> {
         if self.status != 206 {
             return Some((0, self.body.len() as u64));
@@ -130,17 +131,17 @@ impl Answer {
         Duration::from_secs(self.header(RETRY_AFTER).parse().unwrap_or(0).min(RETRY_AFTER_SECONDS_MAX))
     }
 
-    /// Shows a foreign answer in one line, without characters that a terminal would interpret.
+    /// Describes a non-Troika response in one line, with control characters removed.
     pub fn summary(&self, token: Option<&str>) -> String {
         let location = self.header(LOCATION);
         let body = String::from_utf8_lossy(&self.body);
         let text = if (300..400).contains(&self.status) && !location.is_empty() {
-            // The query of a login page can hold a credential.
+            // Drop the query string, because a login URL may contain a credential.
             &format!("a redirect to {}", location.split(['?', '#']).next().unwrap_or_default())
         } else {
             title_of(&body).unwrap_or(&body)
         };
-        // An error page can repeat the request's headers.
+        // Redact the token, because an error page may echo the request's headers.
         let text = token.map_or(text.into(), |token| text.replace(token, "[token]"));
         let words = text.split(|character: char| character.is_control() || character.is_whitespace());
         let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");

@@ -1,5 +1,5 @@
-//! Turns the text of `proof?file=calldata` into JSON. The text is that of snarkjs: FFLONK's has no quotes, and PLONK's
-//! has no comma between its lists.
+//! Converts the response of `proof?file=calldata` to JSON. It uses snarkjs's format, which has no quotes for FFLONK and
+//! no comma between the lists for PLONK.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Sends a request, and repeats it at each address in turn until there is a definite answer.
+//! Sends requests with retries, failing over between the cluster's addresses.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -37,7 +37,7 @@ impl Channel {
         self.json_within(call, self.retry_for).await
     }
 
-    /// An empty answer reads as `null`.
+    /// Like `json`, but with a custom retry period. An empty response is parsed as `null`.
     pub async fn json_within<Body: DeserializeOwned>(&self, call: &Call, retry_for: Duration) -> Result<Body, Error> {
         #[derive(Default, Deserialize)]
         struct Common {
@@ -65,7 +65,8 @@ impl Channel {
         }
     }
 
-    /// Returns the first definite answer, or else the failure that decides whether and when to retry.
+    /// Tries each address until one accepts or rejects the request. If none does, returns the highest-ranking failure,
+    /// which determines whether and when we retry.
     async fn try_each_address(&self, call: &Call, key: &str) -> Result<Answer, Failure> {
         let mut failures = Vec::new();
         let first = self.preferred.load(Ordering::Relaxed);
@@ -85,7 +86,7 @@ impl Channel {
             if failure.problem.leaves_outcome_unknown() {
                 call.had_unknown_outcome.store(true, Ordering::Relaxed);
             }
-            // All addresses have the same rate limit, and lead to the same replicas.
+            // Don't try the other addresses, which share the same rate limit and replicas.
             if failure.problem.code == "rate-limited" || call.fallback_code == Some(&failure.problem.code) {
                 return Err(failure);
             }
@@ -97,7 +98,7 @@ impl Channel {
         Err(failures.into_iter().max_by_key(rank).expect("a client has an address"))
     }
 
-    /// Resolves when the host has fallen silent. A slow answer looks the same, so the host is asked whether it lives.
+    /// Resolves if the host becomes unresponsive. We probe it periodically to tell a dead host from a slow response.
     async fn silence(&self, address: &Address) {
         if self.addresses.len() == 1 {
             return std::future::pending().await;
@@ -107,7 +108,7 @@ impl Channel {
             if address.lives().await {
                 continue;
             }
-            // If no host answers, the own link is the likelier cause.
+            // Only give up if another host responds. Otherwise, our own network is the more likely cause.
             for other in &self.addresses {
                 if other.url != address.url && other.lives().await {
                     return;
@@ -117,7 +118,8 @@ impl Channel {
     }
 }
 
-/// Pauses between retries. Its time counts from the first failure, because an upload can fail after any time.
+/// Exponential backoff. The retry period starts at the first failure, because an upload may run for a long time before
+/// failing.
 pub(super) struct Backoff {
     retry_for: Duration,
     first_failure: Option<Instant>,
@@ -129,7 +131,7 @@ impl Backoff {
         Self { retry_for, first_failure: None, next_pause: FIRST_PAUSE }
     }
 
-    /// Returns false if the request is not to be retried.
+    /// Sleeps until the next retry, or returns false if the request shouldn't be retried.
     pub async fn pause(&mut self, problem: &Problem, retry_after: Duration) -> bool {
         let is_first_failure = self.first_failure.is_none();
         let left = self.retry_for.saturating_sub(self.first_failure.get_or_insert_with(Instant::now).elapsed());
@@ -156,7 +158,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Percent-encodes a segment of a path, or a value of a query.
+/// Percent-encodes a path segment or query value.
 pub(super) fn segment(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     text.bytes().map(|byte| if is_plain(byte) { char::from(byte).into() } else { format!("%{byte:02X}") }).collect()

@@ -1,4 +1,4 @@
-//! Where a cluster is, and how the client and it trust each other.
+//! The client's configuration: cluster addresses, the token and TLS trust.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -12,27 +12,27 @@ use rustls::pki_types::{pem::PemObject, CertificateDer};
 use super::address::Address;
 use super::Error;
 
-/// Includes the TLS handshake. The addresses of one name share this time.
+/// The connection timeout, including the TLS handshake. It is divided among a host's IP addresses.
 const CONNECT_TIME: Duration = Duration::from_secs(10);
 
-/// Describes a cluster. It does not implement `Debug`, because it has the token.
+/// How to connect to a cluster. This doesn't implement `Debug`, because it contains the token.
 #[derive(Clone)]
 pub struct Config {
-    /// Its addresses. A request goes to the one that has answered last.
+    /// The cluster's addresses. Each request starts with the one that last responded, and fails over to the others.
     pub urls: Vec<String>,
     /// The token, if the cluster needs one.
     pub token: Option<String>,
-    /// Replaces `token`, and is read for each request.
+    /// A file that contains the token. It overrides `token`, and is reread for each request.
     pub token_file: Option<PathBuf>,
-    /// Certificate authorities in PEM format, which are trusted beside those of the system. The variable
-    /// `SSL_CERT_FILE` replaces those of the system.
+    /// A PEM file with CA certificates to trust, in addition to the system's. To replace the system's CAs instead, set
+    /// `SSL_CERT_FILE`.
     pub ca_file: Option<PathBuf>,
-    /// How long a request is repeated after its first failure.
+    /// How long to keep retrying a request after its first failure.
     pub retry_for: Duration,
 }
 
 impl Default for Config {
-    /// The local cluster of `troika start`, with repeats for a minute.
+    /// Connects to the local cluster that `troika start` runs, and retries for one minute.
     fn default() -> Self {
         let urls = vec!["http://localhost:8080".into()];
         Self { urls, token: None, token_file: None, ca_file: None, retry_for: Duration::from_secs(60) }
@@ -40,7 +40,8 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Reads `TROIKA_URL`, `TROIKA_TOKEN_FILE` or else `TROIKA_TOKEN`, and `NODE_EXTRA_CA_CERTS`.
+    /// Reads the environment variables `TROIKA_URL`, `TROIKA_TOKEN_FILE` (or else `TROIKA_TOKEN`) and
+    /// `NODE_EXTRA_CA_CERTS`.
     pub fn from_env() -> Self {
         let path = |name| env::var_os(name).filter(|value| !value.is_empty());
         let text = |name| path(name).map(|value| value.to_string_lossy().into_owned());
@@ -75,7 +76,7 @@ impl Config {
         let builder = reqwest::Client::builder()
             .tls_backend_preconfigured(tls.clone())
             .connect_timeout(CONNECT_TIME)
-            // A redirect could take the token to another host.
+            // Don't follow redirects, which could send the token to another host.
             .redirect(reqwest::redirect::Policy::none())
             .user_agent("troika-rust");
         let (builder, proxy) = if is_local { (builder.no_proxy(), None) } else { (builder, proxy_of(&parsed)) };
@@ -114,7 +115,7 @@ fn is_this_machine(host: &str) -> bool {
     }
 }
 
-/// The host and port of the proxy that reqwest chooses, with this same matcher.
+/// Returns the host and port of the proxy for `url`, using the same matcher as reqwest.
 fn proxy_of(url: &reqwest::Url) -> Option<String> {
     let proxy = Matcher::from_system().intercept(&url.as_str().parse().ok()?)?;
     Some(proxy.uri().authority()?.to_string())
@@ -130,7 +131,7 @@ impl Token {
     pub fn new(config: &Config) -> Result<Self, Error> {
         let unusable = |message: &str| Error::Config(message.into());
         let token = match (&config.token_file, &config.token) {
-            // The path is not shown, because it may be the token itself.
+            // Leave the path out of the error, in case the user set it to the token itself.
             (Some(path), _) => Some(read(path).ok_or_else(|| {
                 unusable("TROIKA_TOKEN_FILE must be the path of a readable file that contains only the token")
             })?),
@@ -143,9 +144,10 @@ impl Token {
         Ok(Self { file: config.token_file.clone(), last: Mutex::new(token) })
     }
 
-    /// Keeps the last token while the file is missing or empty, as during a replacement.
+    /// Returns the token, rereading its file if there is one. Keeps the previous token while the file is missing or
+    /// empty, as it may be while it is being replaced.
     pub fn current(&self) -> Option<String> {
-        // A second read of a pipe would block.
+        // Only reread regular files, because reading a pipe again would block.
         let fresh = self.file.as_deref().filter(|path| path.is_file()).and_then(read);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         *last = fresh.or(last.take());

@@ -5,7 +5,7 @@
 use std::error::Error;
 use std::io::{self, ErrorKind};
 
-/// Returns `None` for an unfamiliar error.
+/// Describes a connection error and suggests a fix. Returns `None` if we don't recognize it.
 pub(super) fn explain(error: &(dyn Error + 'static), url: &str) -> Option<String> {
     let (scheme, host) = url.split_once("://")?;
     let try_https = if scheme == "http" { format!(". If it uses HTTPS, use https://{host}") } else { String::new() };

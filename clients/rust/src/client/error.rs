@@ -1,4 +1,4 @@
-//! The errors of the client.
+//! The client's error types.
 
 use std::{fmt, io};
 
@@ -7,44 +7,45 @@ use serde_json::{Map, Value};
 
 use super::Task;
 
-/// Why a call has failed.
+/// The error returned by the client's methods.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Error {
-    /// Troika has said no, and would say so again.
+    /// The request was rejected. Retrying it unchanged won't help.
     Refused(Problem),
-    /// There was no definite answer in time. The request may have had its effect, and it is safe to submit again.
+    /// The cluster was unreachable or temporarily unavailable, or something other than Troika responded. The request
+    /// may still have taken effect. It is safe to resubmit a task.
     Unavailable(Problem),
-    /// The task has failed, was cancelled or has expired.
+    /// The task failed, was canceled or expired.
     TaskFailed(Box<Task>),
     /// A local file could not be read or written.
     Io(io::Error),
-    /// A value could not be written as JSON, or an answer does not fit its type.
+    /// A value couldn't be serialized as JSON, or a response didn't match the expected type.
     Json(serde_json::Error),
-    /// An address, a token, a certificate, a method or a path cannot be used.
+    /// An address, token, certificate, HTTP method or path is invalid.
     Config(String),
 }
 
-/// What the cluster has answered, or why it has not.
+/// The details of an API error, or of a failure to reach the cluster.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]
 pub struct Problem {
-    /// A code of the API, `unreachable` if no address has answered, or `unexpected-answer` for an answer that is not
-    /// Troika's.
+    /// An API error code, `unreachable` if no address responded, or `unexpected-answer` if the response didn't come
+    /// from Troika.
     pub code: String,
-    /// A sentence for people.
+    /// A human-readable description.
     #[serde(rename = "detail")]
     pub message: String,
-    /// The HTTP status, or 0.
+    /// The HTTP status, or 0 if there is none.
     pub status: u16,
     /// Whether the same call may succeed later.
     pub retryable: bool,
-    /// Finds the request in the cluster's log.
+    /// The ID under which the request appears in the cluster's logs.
     pub request_id: Option<String>,
-    /// Each invalid field of the request. The message names only the first one.
+    /// The request's invalid fields. `message` only mentions the first.
     #[serde(default)]
     pub errors: Vec<FieldError>,
-    /// The other fields of the cluster's answer, such as `tasks` of `file-in-use`.
+    /// Any other fields in the response, such as `tasks` for `file-in-use`.
     #[serde(flatten)]
     pub extra: Box<Map<String, Value>>,
 }
@@ -82,7 +83,7 @@ impl Problem {
 }
 
 impl Error {
-    /// The code of the [`Problem`], or the status of the task that has failed.
+    /// Returns the [`Problem`]'s code, or the task's status for [`Error::TaskFailed`].
     pub fn code(&self) -> Option<&str> {
         match self {
             Self::Refused(problem) | Self::Unavailable(problem) => Some(&problem.code),
@@ -91,7 +92,7 @@ impl Error {
         }
     }
 
-    /// What the cluster has answered, or why it has not.
+    /// Returns the details of an [`Error::Refused`] or [`Error::Unavailable`].
     pub fn problem(&self) -> Option<&Problem> {
         match self {
             Self::Refused(problem) | Self::Unavailable(problem) => Some(problem),

@@ -1,4 +1,4 @@
-//! Uploads and downloads, with a few parts in memory at a time.
+//! Uploads and downloads files, keeping only a few parts in memory at a time.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::{Error, Problem};
 
 const PARTS_AT_ONCE: usize = 4;
 const RANGE_BYTES: u64 = 8 << 20;
-/// One step of the check reads from the store for about a minute.
+/// Each step of the cluster's hash verification can take about a minute.
 const CHECK_TIME: Duration = Duration::from_secs(120);
 const CORRECTION_MS: u64 = 600_000;
 const RESUMPTION_MS: u64 = 86_400_000;
@@ -26,19 +26,19 @@ const RESUMPTION_MS: u64 = 86_400_000;
 /// A file in the cluster, or one that provers download from a URL.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct File {
-    /// Its id in the cluster.
+    /// The file's ID, if it is stored in the cluster.
     #[serde(rename = "file_id", skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// Its address, if it is not in the cluster.
+    /// The file's URL, if it is stored elsewhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// Its hash, in hexadecimal. A file that has its id may leave this empty.
+    /// The file's SHA-256, in hex. May be empty if `id` is set.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub sha256: String,
-    /// Its size. A file that has its id may leave this 0.
+    /// The file's size. May be 0 if `id` is set.
     #[serde(default)]
     pub bytes: u64,
-    /// How its path ends for a prover, like `.json`.
+    /// The file extension that the prover sees, such as `.json`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extension: Option<String>,
 }
@@ -53,7 +53,7 @@ struct Upload {
 }
 
 impl Channel {
-    /// Returns the id of the file.
+    /// Uploads a file, and returns its ID.
     pub(super) async fn upload(&self, source: &Source, content: &File) -> Result<String, Error> {
         let open = Call::post("/api/v1/files".into(), serde_json::to_vec(content)?, Expected::OpenedFile);
         let upload: Upload = self.json(&open).await?;
@@ -70,7 +70,7 @@ impl Channel {
             complete: bool,
         }
         match self.send_parts(source, bytes, upload).await {
-            // Another upload of the same bytes was faster.
+            // A concurrent upload of the same contents finished first, which counts as success.
             Err(error) if error.code() == Some("file-complete") => {}
             outcome => outcome?,
         }
@@ -90,7 +90,7 @@ impl Channel {
                 calls.push(Call { method: Method::PUT, ..Call::post(path, body, Expected::StoredPart) });
             }
             let outcomes = join_all(calls.iter().map(|call| self.send(call, Duration::ZERO))).await;
-            // A part is repeated alone, because a slow link may be the reason.
+            // Retry failed parts one at a time, in case they failed because they were sharing a slow link.
             for (call, outcome) in calls.iter().zip(outcomes) {
                 if outcome.is_err() {
                     self.send(call, self.retry_for).await?;
@@ -100,8 +100,10 @@ impl Channel {
         Ok(())
     }
 
-    /// Ends holds that no task will take over, so that they keep no secret. The bytes stay for the next try.
-    /// Returns false if the cluster does not answer. The holds then end by themselves.
+    /// Releases the holds on uploaded files that no task will use, so that private data doesn't linger. The cluster
+    /// keeps the contents for a while in case the caller retries.
+    ///
+    /// Returns false if the cluster doesn't respond, in which case the holds eventually expire.
     pub(super) async fn release(&self, ids: &[String], cause: &Error) -> bool {
         let (keep_ms, retry_for) = match cause {
             Error::Unavailable(_) => (RESUMPTION_MS, Duration::ZERO),
@@ -135,7 +137,7 @@ impl Channel {
     }
 }
 
-/// Reads a file range by range. The cluster's first answer supplies a size or a hash that the caller has not given.
+/// Downloads a file in ranges. If the caller didn't provide the size or hash, we take it from the first response.
 struct Download<'a> {
     channel: &'a Channel,
     id: &'a str,
@@ -156,7 +158,7 @@ impl<'a> Download<'a> {
         Ok(Self { channel, id, size, sha256, offset: 0, hash: Context::new(&SHA256) })
     }
 
-    /// Returns `None` only when all bytes are read and have the right hash.
+    /// Returns the next range, or `None` once the entire file has been read and its hash verified.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, Problem> {
         let end = self.size.unwrap_or(u64::MAX).min(self.offset + RANGE_BYTES);
         if self.offset >= end {
@@ -165,7 +167,7 @@ impl<'a> Download<'a> {
         let path = format!("/api/v1/files/{}", segment(self.id));
         let call = Call { range: self.offset..end, ..Call::get(path, Expected::FileBytes) };
         let answer = match self.channel.send(&call, self.channel.retry_for).await {
-            // An empty file has no range.
+            // No range is valid for an empty file.
             Err(problem) if problem.code == "range-not-satisfiable" && self.offset == 0 => {
                 return self.check_hash().map(|()| None);
             }

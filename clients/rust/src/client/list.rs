@@ -9,7 +9,7 @@ use super::answer::Expected;
 use super::channel::{segment, Channel};
 use super::{Client, Error, Problem, Task};
 
-/// Selects the tasks that meet all its conditions. The default selects all tasks that the token may see.
+/// Selects the tasks that match all the given conditions. The default filter matches every task that the token can see.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct Filter {
@@ -17,7 +17,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Adds a status, such as `failed`. A task needs one of those that were added.
+    /// Only tasks with this status, such as `failed`. Call it more than once to match any of several statuses.
     pub fn status(self, status: &str) -> Self {
         let all = self.parameters.get("status").map_or(status.into(), |earlier| format!("{earlier},{status}"));
         self.set("status", all)
@@ -28,7 +28,7 @@ impl Filter {
         self.set("circuit", circuit)
     }
 
-    /// Only tasks for which this worker has or had a lease.
+    /// Only tasks that are or were leased to this worker.
     pub fn worker_id(self, worker_id: &str) -> Self {
         self.set("worker_id", worker_id)
     }
@@ -38,9 +38,10 @@ impl Filter {
         self.set("tag", tag)
     }
 
-    /// Only tasks with exactly this name. A sealed task has no name, and a duplicate keeps the first one.
+    /// Only tasks with exactly this name. Sealed tasks have no name, and a duplicate submission keeps the original
+    /// name.
     ///
-    /// The list fails with `version-unknown` if the cluster is too old for this filter.
+    /// Listing fails with `version-unknown` if the cluster is too old to support this filter.
     pub fn name(self, name: &str) -> Self {
         self.set("name", name)
     }
@@ -55,12 +56,12 @@ impl Filter {
         self.set("created_after", time)
     }
 
-    /// The most tasks on one page. It does not limit the whole list.
+    /// Sets the maximum number of tasks per page. This doesn't limit the total.
     pub fn page_size(self, tasks: u32) -> Self {
         self.set("limit", tasks.to_string())
     }
 
-    /// Continues a list at the [`Page::next_cursor`] of an earlier page.
+    /// Resumes a listing from the [`Page::next_cursor`] of an earlier page.
     pub fn cursor(self, cursor: &str) -> Self {
         self.set("cursor", cursor)
     }
@@ -71,18 +72,18 @@ impl Filter {
     }
 }
 
-/// One page of a list.
+/// One page of a task listing.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]
 pub struct Page {
-    /// Its tasks, newest first. There can be none although more pages follow.
+    /// The tasks, newest first. This may be empty even if more pages follow.
     #[serde(rename = "items")]
     pub tasks: Vec<Task>,
-    /// Where the next page begins. The last page has no cursor.
+    /// The cursor for the next page, or `None` on the last page.
     pub next_cursor: Option<String>,
 }
 
-/// The tasks of [`Client::list`].
+/// A lazily fetched sequence of tasks, returned by [`Client::list`].
 #[derive(Debug)]
 #[must_use = "a list sends no request until `next` is called"]
 pub struct Tasks {
@@ -96,7 +97,7 @@ impl Tasks {
         Self { client, unread: VecDeque::new(), next_page: Some(filter) }
     }
 
-    /// Returns the next task, or `None` after the last page. After an error, another call continues the list.
+    /// Returns the next task, or `None` after the last page. After an error, call it again to resume.
     pub async fn next(&mut self) -> Result<Option<Task>, Error> {
         while self.unread.is_empty() {
             let Some(filter) = &self.next_page else { break };
@@ -112,7 +113,7 @@ impl Channel {
     pub(super) async fn page(&self, Filter { parameters }: &Filter) -> Result<Page, Error> {
         let query: Vec<String> = parameters.iter().map(|(name, value)| format!("{name}={}", segment(value))).collect();
         let page: Page = self.json(&Call::get(format!("/api/v1/tasks?{}", query.join("&")), Expected::Page)).await?;
-        // An older router ignores the name, and the caller might go on to delete the tasks of others.
+        // Older routers ignore the name filter. Don't return unrelated tasks, because the caller might delete them.
         if parameters.get("name").is_some_and(|name| page.tasks.iter().any(|task| task.name.as_ref() != Some(name))) {
             let message = "filtering tasks by name requires Troika 0.6.0 or later on the cluster".into();
             return Err(Problem::new("version-unknown", message, 0, false).into());

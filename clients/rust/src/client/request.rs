@@ -1,4 +1,4 @@
-//! A task to submit.
+//! The builder for task submissions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,9 +10,9 @@ use serde_json::value::{to_raw_value, RawValue};
 use super::source::Source;
 use super::File;
 
-/// A task to submit. An option that is not set has the cluster's default.
+/// A task to submit. Unset options use the cluster's defaults.
 ///
-/// It does not implement `Debug`, because its input may be a secret. Clone it to submit it again.
+/// This doesn't implement `Debug`, because the input may be private. Clone it if you need to submit it again.
 ///
 /// ```
 /// let request = troika::Request::default().file("trace", "trace.bin");
@@ -28,87 +28,88 @@ pub struct Request {
     after: BTreeMap<String, String>,
     requires: BTreeMap<String, String>,
     tags: Vec<String>,
-    /// Why a value could not be written as JSON. The submission returns this.
+    /// The first serialization error, which is reported when the request is submitted.
     pub(super) error: Option<String>,
 }
 
 impl Default for Request {
-    /// A task with an empty input, as one with only files, parents or an envelope has it.
+    /// Creates a request with an empty input, for a task that only has files, parents or a sealed envelope.
     fn default() -> Self {
         Self::new(&serde_json::Map::new())
     }
 }
 
 impl Request {
-    /// The input must become a JSON object. Integers keep all their digits, and so does a `RawValue` with a larger one.
+    /// Creates a request. `input` must serialize to a JSON object. Integers keep their full precision; use a `RawValue`
+    /// for one that is too large for Rust's integer types.
     pub fn new(input: &(impl Serialize + ?Sized)) -> Self {
         let (fields, sources, extensions, files, after, requires, tags) = Default::default();
         Self { fields, sources, extensions, files, after, requires, tags, error: None }.set("input", input)
     }
 
-    /// Gives the task a file, which the submission uploads.
+    /// Attaches a local file, which is uploaded when you submit the task.
     pub fn file(mut self, name: impl Into<String>, path: impl Into<PathBuf>) -> Self {
         self.sources.insert(name.into(), Source::Path(path.into()));
         self
     }
 
-    /// Gives the task a file from memory, which the submission uploads. It never touches this machine's disk.
+    /// Attaches a file from memory, which is uploaded when you submit the task. It is never written to the local disk.
     pub fn file_bytes(mut self, name: impl Into<String>, content: impl Into<Vec<u8>>) -> Self {
         self.sources.insert(name.into(), Source::Memory(content.into().into()));
         self
     }
 
-    /// Sets how the path of the task's file with this name ends for a prover, like `.json`. A file from a path has that
-    /// path's extension by default, and one from memory has none.
+    /// Sets the extension that the prover sees for an attached file, such as `.json`. By default, a local file keeps
+    /// its own extension, and a file from memory has none.
     pub fn extension(mut self, name: impl Into<String>, extension: impl Into<String>) -> Self {
         self.extensions.insert(name.into(), extension.into());
         self
     }
 
-    /// Gives the task a file that is in the cluster already, or at a URL.
+    /// Attaches a file that is already in the cluster, or is available at a URL.
     pub fn remote_file(mut self, name: impl Into<String>, file: File) -> Self {
         self.files.insert(name.into(), file);
         self
     }
 
-    /// Lets the task wait for a parent. The prover gets its result as a file of this name.
+    /// Adds a parent task that must complete first. The prover receives its result as a file with this name.
     pub fn after(mut self, name: impl Into<String>, task_id: impl Into<String>) -> Self {
         self.after.insert(name.into(), task_id.into());
         self
     }
 
-    /// Pins values that the proof must state.
+    /// Specifies the public signals or program output that the proof must have.
     pub fn expect(self, values: &(impl Serialize + ?Sized)) -> Self {
         self.set("expect", values)
     }
 
-    /// Passes on an envelope that you have encrypted with age, in its armored form. The input then has only public
-    /// signals.
+    /// Attaches the task's full input, which you have encrypted with age and ASCII-armored. Put only public signals in
+    /// the regular input.
     pub fn sealed(self, recipient: &str, envelope: &str) -> Self {
         self.set("sealed", &BTreeMap::from([("recipient", recipient), ("envelope", envelope)]))
     }
 
-    /// A name for people, which lists of tasks show.
+    /// Sets a display name, which is shown in task lists.
     pub fn name(self, name: &str) -> Self {
         self.set("name", name)
     }
 
-    /// From -100 to 100. Tasks with a higher priority are assigned first.
+    /// Sets the priority, from -100 to 100. Tasks with a higher priority are assigned first.
     pub fn priority(self, priority: i8) -> Self {
         self.set("priority", &priority)
     }
 
-    /// The task fails after this many failures of its own.
+    /// Fails the task after this many failed attempts. Failures caused by the proving machine don't count.
     pub fn max_attempts(self, attempts: u8) -> Self {
         self.set("max_attempts", &attempts)
     }
 
-    /// An attempt that proves for longer fails.
+    /// Limits the proving time of each attempt.
     pub fn max_runtime(self, limit: Duration) -> Self {
         self.set("max_runtime_ms", &limit.as_millis())
     }
 
-    /// Adds a word by which tasks can be filtered.
+    /// Adds a tag, which you can use to filter tasks.
     pub fn tag(mut self, tag: impl Into<String>) -> Self {
         self.tags.push(tag.into());
         self
@@ -120,12 +121,12 @@ impl Request {
         self
     }
 
-    /// No worker takes the task before this time has passed.
+    /// Keeps the task from being assigned until this delay has passed.
     pub fn delay(self, delay: Duration) -> Self {
         self.set("delay_ms", &delay.as_millis())
     }
 
-    /// The task expires at this time, like `2030-01-31T12:00:00Z` (RFC 3339).
+    /// Sets when the task expires, as an RFC 3339 timestamp such as `2030-01-31T12:00:00Z`.
     pub fn deadline(self, time: &str) -> Self {
         self.set("deadline", time)
     }

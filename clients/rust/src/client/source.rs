@@ -1,4 +1,4 @@
-//! The bytes of an upload, which are in a file or in memory.
+//! The content to upload, either a local file or bytes in memory.
 
 use std::fs;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -28,7 +28,7 @@ impl Source {
                     .map_err(io::Error::from)?
             }
             Self::Path(path) => {
-                // The cluster would refuse the file too, but only after minutes of hashing.
+                // Fail early, instead of hashing for minutes only to have the cluster reject the file.
                 if reading(&path, |file| file.metadata()).await?.len() > FILE_BYTES_MAX {
                     let message = format!("the file exceeds the limit of {FILE_BYTES_MAX} bytes");
                     return Err(Error::Refused(Problem::new("too-large", message, 413, false)));
@@ -61,7 +61,7 @@ impl Source {
         }
     }
 
-    /// Some provers choose a file's format by its extension.
+    /// Returns the path's extension, which some provers use to detect the file's format.
     pub fn extension(&self) -> Option<String> {
         let Self::Path(path) = self else { return None };
         let extension = path.extension()?.to_str()?;
@@ -70,7 +70,7 @@ impl Source {
     }
 }
 
-/// Reads a file outside the runtime's threads, and names it in errors.
+/// Opens a file and runs `read` on the blocking thread pool. Adds the path to any error.
 async fn reading<Value: Send + 'static>(
     path: &Path,
     read: impl FnOnce(fs::File) -> io::Result<Value> + Send + 'static,

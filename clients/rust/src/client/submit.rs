@@ -1,4 +1,4 @@
-//! Uploads the files of tasks, and submits them alone or in batches.
+//! Submits tasks individually or in batches, after uploading their files.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::PathBuf;
@@ -19,13 +19,13 @@ const BATCH_BYTES_MAX: usize = 5_000_000;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Submission {
-    /// The id of the task.
+    /// The task's ID.
     pub id: String,
-    /// Whether a task with the same content existed already. The id is then that task's.
+    /// Whether an identical task already existed. If so, `id` refers to that task.
     pub existed: bool,
 }
 
-/// A request whose files are uploaded.
+/// An encoded request whose files have been uploaded.
 #[derive(Default)]
 struct Prepared {
     body: Vec<u8>,
@@ -128,7 +128,8 @@ impl Channel {
         Ok(items)
     }
 
-    /// Each task needs a hold of its own on each of its files.
+    /// Uploads a request's files and encodes its body. Every task needs its own hold on each file, which keeps the file
+    /// stored until the task is submitted.
     async fn prepare_one(
         &self,
         mut request: Request,
@@ -150,7 +151,7 @@ impl Channel {
             if let Entry::Vacant(entry) = ids.entry(content.sha256.clone()) {
                 item.held.push(entry.insert(self.upload(&source, content).await?).clone());
             }
-            // The extension of a sealed file is in the envelope.
+            // Don't send a sealed file's extension, which belongs in the encrypted envelope.
             let extension = source.extension().filter(|_| !request.fields.contains_key("sealed"));
             request.files.insert(name, File { id: ids.get(&content.sha256).cloned(), extension, ..content.clone() });
         }
@@ -159,7 +160,7 @@ impl Channel {
     }
 }
 
-/// The body with as many items as one request can have, and their number. That is at least one.
+/// Builds a request body from as many items as fit, and always at least one. Returns their count and the body.
 fn first_chunk(indexes: &[usize], items: &[Prepared]) -> (usize, Vec<u8>) {
     let (mut bodies, mut size) = (Vec::new(), 0);
     for &index in indexes.iter().take(BATCH_ITEMS_MAX) {
@@ -172,7 +173,7 @@ fn first_chunk(indexes: &[usize], items: &[Prepared]) -> (usize, Vec<u8>) {
     (bodies.len(), [br#"{"items":["#, &*bodies.join(&b','), b"]}"].concat())
 }
 
-/// After an outage, each further request would wait as long again.
+/// Fails all remaining items. In an outage, each further request would otherwise wait out the entire retry period.
 fn give_up(mut outcomes: Vec<Outcome>, left: &[usize], problem: &Problem) -> Vec<Outcome> {
     for &index in left {
         outcomes[index] = Err(problem.clone());

@@ -1,4 +1,4 @@
-//! Saves a result so that its path changes only when the result is whole and checked.
+//! Saves a result so that its path is only updated once the contents are complete and verified.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, Seek, Write};
@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use super::channel::{hex, random};
 use super::source::naming;
 
-/// As on Linux.
+/// The maximum number of symbolic links to follow, which matches Linux's limit.
 const LINKS_MAX: usize = 40;
 
-/// Collects the bytes for a path in a partial file, which only its owner may read.
+/// Stages the contents for a path in a temporary file that only its owner can read.
 pub(super) struct Target {
     path: PathBuf,
     file: File,
-    /// The partial file and the path that it replaces. Without them, the bytes are copied into `path`.
+    /// The temporary file's path, and the path to rename it to. If `None`, we copy the contents into `path` instead.
     rename: Option<(PathBuf, PathBuf)>,
 }
 
@@ -63,8 +63,8 @@ impl Target {
                 Err(error) if is_not_replaceable(&error) => {}
                 Err(error) => return Err(error),
                 Ok(()) => {
-                    // The caller may delete the task next, so the new name must survive a power cut. Not every file
-                    // system can sync a folder.
+                    // The caller may delete the task next, so the rename must survive a power failure. Ignore errors,
+                    // because some file systems can't sync a directory.
                     let _ = File::open(resolved.with_file_name(".")).and_then(|folder| folder.sync_all());
                     return Ok(());
                 }
@@ -90,7 +90,7 @@ impl Drop for Target {
     }
 }
 
-/// Unlike `fs::canonicalize`, this also follows a link whose target does not exist yet.
+/// Follows symbolic links. Unlike `fs::canonicalize`, this works even if the target doesn't exist yet.
 fn resolve_links(path: &Path) -> PathBuf {
     let mut path = path.to_owned();
     for _ in 0..LINKS_MAX {
@@ -109,7 +109,8 @@ fn create_partial(folder: &Path) -> io::Result<(File, PathBuf)> {
     Ok((options.read(true).write(true).create_new(true).open(&path)?, path))
 }
 
-/// A writable file cannot be replaced if it is mounted into a container, or if it or its folder is another user's.
+/// Whether we should fall back to writing in place. A file can be writable but not replaceable if it is mounted into a
+/// container, or if it or its directory belongs to another user.
 fn is_not_replaceable(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ResourceBusy | ErrorKind::ReadOnlyFilesystem)
 }
@@ -124,7 +125,8 @@ fn copy_owner_and_mode(from: &Path, to: &File) -> io::Result<()> {
     to.set_permissions(old.permissions())
 }
 
-/// Stdout or stderr, if it is this file. Opening `/dev/stdout` fails for a socket, and would truncate a log.
+/// Returns stdout or stderr if `file` refers to one of them. We can't just reopen `/dev/stdout`, because that fails for
+/// a socket and would truncate a log file.
 #[cfg(unix)]
 fn standard_stream(file: &Metadata) -> Option<File> {
     use std::os::fd::AsFd;

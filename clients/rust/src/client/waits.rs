@@ -1,4 +1,5 @@
-//! Waits for many tasks with a few long polls. Each request names its tasks, so a lost answer makes it miss none.
+//! Waits for many tasks using a few long polls. Each request lists its tasks, so a lost response can't make us miss
+//! one.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::collections::VecDeque;
@@ -17,27 +18,29 @@ use super::{Client, Completed, Error, Task, LONG_POLL_TIME};
 
 const IDS_PER_POLL_MAX: usize = 5_000;
 const LONG_POLLS_MAX: usize = 3;
-/// One more connection takes turns with the tasks that the long polls do not cover.
+/// One extra connection uses short polls to cycle through the tasks that don't fit in the long polls.
 const SHORT_POLL_TIME: Duration = Duration::from_secs(1);
-/// The pause before a poll lets more ids arrive. It grows with their number, which limits the traffic to 800 kB/s.
+/// We delay each poll briefly so that more IDs can accumulate. The delay grows with the number of IDs, which limits
+/// traffic to 800 kB/s.
 const GATHER_TIME: Duration = Duration::from_millis(20);
 const GATHER_TIME_PER_ID: Duration = Duration::from_micros(50);
-/// An older cluster is asked about one task at a time. After this time, it may have been upgraded.
+/// Older clusters can only be polled for one task at a time. We try a batch again after this long, in case the cluster
+/// has been upgraded.
 const FALLBACK_TIME: Duration = Duration::from_secs(60);
 
-/// How a task of [`Client::wait_many`] has ended.
+/// The outcome of a task passed to [`Client::wait_many`].
 #[derive(Clone, Debug)]
 pub enum Ended {
-    /// The task has its result.
+    /// The task completed successfully.
     Completed(Completed),
-    /// The task has failed, was cancelled or has expired.
+    /// The task failed, was canceled or expired.
     Failed(Task),
-    /// No task has this id, for example because it was deleted.
+    /// The task doesn't exist, for example because it was deleted.
     NotFound(String),
 }
 
 impl Ended {
-    /// The id of the task, in lower case.
+    /// The task's ID, in lowercase.
     pub fn id(&self) -> &str {
         match self {
             Self::Completed(task) => &task.id,
@@ -55,7 +58,7 @@ impl Ended {
         }
     }
 
-    /// Returns `None` for a task that is still open.
+    /// Classifies a finished task. Returns `None` if it hasn't finished.
     pub(super) fn of(task: Task, client: &Client) -> Option<Self> {
         match &*task.status {
             "completed" => Some(Self::Completed(Completed { task, client: client.clone() })),
@@ -65,30 +68,32 @@ impl Ended {
     }
 }
 
-/// Adds ids to a wait from other tasks or threads. The wait does not end while an adder exists.
+/// A handle for adding IDs to a [`Waits`] from other async tasks or threads. [`Waits::next`] won't return `None` while
+/// an adder exists.
 #[derive(Clone, Debug)]
 pub struct Adder {
     ids: UnboundedSender<String>,
 }
 
 impl Adder {
-    /// Like [`Waits::add`]. It never blocks, and has no effect once the wait is dropped.
+    /// Like [`Waits::add`]. Never blocks, and does nothing if the [`Waits`] has been dropped.
     pub fn add(&self, task_id: impl Into<String>) {
         let _ = self.ids.send(task_id.into());
     }
 }
 
-/// The wait of [`Client::wait_many`]. Dropping it closes its connections, and ends no task.
+/// A set of tasks to wait for, returned by [`Client::wait_many`]. Dropping it closes its connections, but doesn't
+/// cancel any tasks.
 #[derive(Debug)]
 #[must_use = "a wait sends no request until `next` is called"]
 pub struct Waits {
     client: Client,
-    /// The ids that `next` has yet to return.
+    /// The tasks that `next` hasn't returned yet, keyed by ID.
     awaited: HashMap<String, Awaited>,
-    /// The open tasks that are in no long poll, in the order of their turns.
+    /// The unfinished tasks that no long poll currently includes, in round-robin order.
     uncovered: VecDeque<String>,
     ended: VecDeque<Ended>,
-    /// The ids from adders, while there are any.
+    /// The channel on which adders send IDs, or `None` if there are no adders.
     added: Option<(WeakUnboundedSender<String>, UnboundedReceiver<String>)>,
     polls: JoinSet<(Poll, Result<Polled, Error>)>,
     polls_started: u64,
@@ -99,7 +104,8 @@ pub struct Waits {
 
 #[derive(Debug)]
 struct Awaited {
-    /// An earlier poll can report an end from before the task was retried and added again, so it does not count.
+    /// The first poll started after the task was added. We ignore earlier polls, whose results may predate a retry of
+    /// the task.
     first_poll: u64,
     has_ended: bool,
 }
@@ -134,11 +140,11 @@ impl Waits {
         }
     }
 
-    /// Waits for this task too. An id that is awaited already is ignored, and one that was returned can be added again.
+    /// Adds a task to wait for. An ID that is still pending is ignored, but you can re-add one that has been returned.
     pub fn add(&mut self, task_id: impl Into<String>) {
         let Entry::Vacant(entry) = self.awaited.entry(task_id.into().to_ascii_lowercase()) else { return };
         let id = entry.key().clone();
-        // The cluster would refuse the whole poll for one malformed id.
+        // Handle malformed IDs locally, because a single one would make the cluster reject the entire poll.
         let is_malformed = !is_task_id(&id);
         entry.insert(Awaited { first_poll: self.polls_started, has_ended: is_malformed });
         if is_malformed {
@@ -148,7 +154,7 @@ impl Waits {
         }
     }
 
-    /// Returns a handle that adds ids while [`Waits::next`] runs.
+    /// Returns a handle that can add IDs while [`Waits::next`] is running.
     pub fn adder(&mut self) -> Adder {
         if let Some(ids) = self.added.as_ref().and_then(|(sender, _)| sender.upgrade()) {
             return Adder { ids };
@@ -159,13 +165,14 @@ impl Waits {
         Adder { ids }
     }
 
-    /// Returns the next task that has ended, or `None` when no task is awaited and no [`Adder`] is left.
+    /// Returns the next finished task, or `None` once no tasks are pending and every [`Adder`] has been dropped.
     ///
-    /// It waits through outages, and is cancel safe. Polls start only during this call, so results do not pile up.
+    /// This method retries through outages, and is cancel safe. Polls only start while it is running, so results don't
+    /// pile up.
     ///
     /// # Errors
     ///
-    /// An error that a retry would not mend, such as a wrong token. All ids stay awaited, for a later call.
+    /// Fails on a non-retryable error, such as an invalid token. No IDs are lost, so you can call it again.
     pub async fn next(&mut self) -> Result<Option<Ended>, Error> {
         loop {
             self.take_added();
@@ -200,7 +207,7 @@ impl Waits {
         }
     }
 
-    /// Returns when the next poll starts, if there are ids and a connection for one.
+    /// Returns the start time of the next poll, or `None` if there are no IDs to poll or no free connection.
     fn schedule_poll(&mut self) -> Option<Instant> {
         let has_short_poll = self.polls.len() > self.long_polls;
         let is_due = !self.uncovered.is_empty() && (self.long_polls < LONG_POLLS_MAX || !has_short_poll);
@@ -217,7 +224,7 @@ impl Waits {
             self.long_polls += 1;
             LONG_POLL_TIME
         } else {
-            // The ids stay uncovered, so that the next long poll takes them over and the short polls can stop.
+            // Keep the IDs in uncovered, so that the next long poll picks them up and the short polls can stop.
             self.uncovered.extend(ids.iter().cloned());
             SHORT_POLL_TIME
         };
@@ -230,7 +237,8 @@ impl Waits {
         });
     }
 
-    /// A runtime that shuts down aborts its polls, which then do not return their ids. The wait may outlive it.
+    /// Requeues all unfinished tasks. A `Waits` can outlive its runtime, whose shutdown aborts the polls before they
+    /// hand back their IDs.
     fn restart_polls(&mut self) {
         self.polls = JoinSet::new();
         self.long_polls = 0;
@@ -289,7 +297,7 @@ impl Poll {
     }
 }
 
-/// Whether this is a UUID of RFC 9562 in lower case, with a version and a variant that the cluster accepts.
+/// Whether this is a lowercase RFC 9562 UUID, with a version and variant that the cluster accepts.
 fn is_task_id(id: &str) -> bool {
     let fits = |(index, byte)| match index {
         8 | 13 | 18 | 23 => byte == b'-',

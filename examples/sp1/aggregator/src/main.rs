@@ -1,11 +1,11 @@
-//! Adds up the lines that proofs of `../guest` have counted. It runs under `troika-sp1 serve --aggregate`.
+//! Aggregates proofs of `../guest`, and sums their line counts. Run it with `troika-sp1 serve --aggregate`.
 
 #![no_main]
 sp1_zkvm::entrypoint!(main);
 
 use sha2::{Digest, Sha256};
 
-/// What `troika-sp1 key` prints for the parents' ELF. It is compiled in, so this guest's own key depends on it.
+/// The parent program's key, as printed by `troika-sp1 key`. It is compiled in, so this guest's own key depends on it.
 const PARENT_VKEY: &str = env!("PARENT_VKEY");
 
 pub fn main() {
@@ -26,7 +26,7 @@ pub fn main() {
     sp1_zkvm::io::commit(&total);
 }
 
-/// After `0x00`, a key has eight words of 31 bits. Four words are 31 hexadecimal digits.
+/// Unpacks a hex key into eight 31-bit words. After the `0x00` prefix, each run of 31 hex digits holds four words.
 fn words_of(key: &str) -> [u32; 8] {
     let halves =
         [&key[4..35], &key[35..]].map(|digits| u128::from_str_radix(digits, 16).expect("the key is hexadecimal"));

@@ -1,4 +1,4 @@
-//! What the guest reads: the files of a task as an `SP1Stdin`.
+//! Builds the guest's `SP1Stdin` from a task's files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,8 @@ pub fn plain(job: &Job) -> Result<SP1Stdin, Failure> {
     own_files(job)?.ok_or_else(|| Failure::no_proof("the task must have either the file data or the file stdin"))
 }
 
-/// The guest reads the parents' key as `[u32; 8]`, their public values as `Vec<Vec<u8>>`, and then the task's own input.
+/// Builds the input for an aggregation guest: the parents' key as `[u32; 8]`, their public values as `Vec<Vec<u8>>`,
+/// and then the task's own input.
 pub fn with_parents(job: &Job, verifier: &impl Prover, key: &SP1VerifyingKey) -> Result<SP1Stdin, Failure> {
     let own = own_files(job)?.unwrap_or_default();
     let mut stdin = SP1Stdin::new();
@@ -25,7 +26,7 @@ pub fn with_parents(job: &Job, verifier: &impl Prover, key: &SP1VerifyingKey) ->
         let SP1Proof::Compressed(proof) = &parent.proof else {
             return Err(no_parent());
         };
-        // The failure is not final, because this machine may have an outdated ELF of the parents.
+        // Don't fail the task permanently, because this machine's copy of the parent ELF may be outdated.
         verifier.verify(&parent, key, None).map_err(|error| {
             format!("the file {name} is not a valid proof of {}, the program of --aggregate: {error}", key.bytes32())
         })?;
@@ -42,10 +43,10 @@ pub fn with_parents(job: &Job, verifier: &impl Prover, key: &SP1VerifyingKey) ->
     Ok(stdin)
 }
 
-/// All files except `data` and `stdin`, in the order of their names.
+/// Lists the parents' proofs, which are all files except `data` and `stdin`, sorted by name.
 fn parents_in(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     let mut paths = Vec::new();
-    // The pool may not make the folder for a task without files.
+    // The directory may not exist if the task has no files.
     if folder.try_exists()? {
         for entry in fs::read_dir(folder)? {
             paths.push(entry?.path());
@@ -56,7 +57,8 @@ fn parents_in(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(paths)
 }
 
-/// The file `stdin` is a whole `SP1Stdin` in bincode. The file `data` is the bytes of one `read_vec`.
+/// Reads the task's own input. This is either `stdin`, a bincode-encoded `SP1Stdin`, or `data`, the raw bytes for one
+/// `read_vec` call.
 fn own_files(job: &Job) -> Result<Option<SP1Stdin>, Failure> {
     let [stdin, data] = ["stdin", "data"].map(|name| job.files().join(name));
     match (stdin.try_exists()?, data.try_exists()?) {
@@ -73,7 +75,7 @@ fn own_files(job: &Job) -> Result<Option<SP1Stdin>, Failure> {
     }
 }
 
-/// The encoding of `bincode::deserialize`, which would ignore trailing bytes.
+/// Uses the same encoding as `bincode::deserialize`, but rejects trailing bytes.
 fn exact_bincode() -> impl Options {
     bincode::options().with_fixint_encoding().reject_trailing_bytes()
 }

@@ -1,4 +1,4 @@
-//! Proves any SP1 program under Troika's pool. docs/sp1.md explains it.
+//! Proves any SP1 program in a Troika pool. See docs/sp1.md.
 
 mod input;
 mod shared_memory;
@@ -13,7 +13,7 @@ use sp1_sdk::SP1PublicValues;
 use sp1_sdk::blocking::{LightProver, ProverClient, prelude::*};
 use troika::job::{self, Expect, Failure, Job};
 
-/// The pool takes this exit code for a fault of the machine, which spends no attempt of a task.
+/// The pool treats this exit code as a machine fault, which doesn't count toward a task's `max_attempts`.
 const EX_OSERR: u8 = 71;
 
 /// Proves any SP1 program under Troika's pool.
@@ -44,7 +44,7 @@ enum Mode {
 }
 
 fn main() -> Result<ExitCode> {
-    // SP1 gives the reason of a failed proof only in its log, which is off by default.
+    // SP1 only explains a failed proof in its log, which is off by default.
     if std::env::var_os("RUST_LOG").is_none() {
         // SAFETY: no other thread runs yet.
         unsafe { std::env::set_var("RUST_LOG", "warn") };
@@ -71,7 +71,8 @@ fn main() -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// SP1's light prover makes all checks. The full prover takes minutes and gigabytes to start, so it starts with the first proof.
+/// Proves tasks from the pool. We run all checks with SP1's light prover, and only start the full prover for the first
+/// proof, because that takes minutes and gigabytes of memory.
 fn serve(elf: &Path, mode: Mode, parent_elf: Option<&Path>) -> Result<()> {
     let (elf, parent_elf) = (read_elf(elf)?, parent_elf.map(read_elf).transpose()?);
     shared_memory::remove_on_signal()?;
@@ -93,7 +94,7 @@ fn serve(elf: &Path, mode: Mode, parent_elf: Option<&Path>) -> Result<()> {
         let (prover, key) = match started {
             Some(started) => started,
             None => {
-                // Dropping the GPU's client or key needs a tokio runtime, and would abort the process.
+                // Leak these, because dropping the GPU client or key outside a Tokio runtime aborts the process.
                 let prover = &*Box::leak(Box::new(prover().map_err(Failure::machine)?));
                 let key = &*Box::leak(Box::new(key_of(prover, elf.clone()).map_err(Failure::machine)?));
                 *started.insert((prover, key))
@@ -108,7 +109,7 @@ fn prover() -> Result<impl Prover + 'static> {
     Ok(ProverClient::builder().cpu().build())
 }
 
-/// SP1 takes GPU 0 unless it is told which one the pool has assigned.
+/// Creates a prover on the GPU that the pool assigned. By default, SP1 would use GPU 0.
 #[cfg(feature = "cuda")]
 fn prover() -> Result<impl Prover + 'static> {
     let gpu = std::env::var("CUDA_VISIBLE_DEVICES").ok().and_then(|number| number.parse().ok());
@@ -150,7 +151,7 @@ fn prove<P: Prover>(prover: &P, key: &P::ProvingKey, mode: Mode, stdin: SP1Stdin
     Ok(fs::write(job.proof(), result.to_string())?)
 }
 
-/// The cluster would refuse a proof whose public values do not meet the task's `expect`.
+/// Checks the public values against the task's `expect`, so that we don't generate a proof that the cluster rejects.
 fn check_expected(expect: Option<&Expect>, public_values: &SP1PublicValues) -> Result<(), Failure> {
     let (what, expected, found) = match expect {
         None => return Ok(()),
@@ -181,7 +182,7 @@ fn execute(prover: &impl Prover, elf: &Elf, stdin: SP1Stdin) -> Result<SP1Public
     Err(Failure::no_proof(format!("the guest ended with exit code {}: {last}", report.exit_code)))
 }
 
-/// What SP1 says of a guest that fails on every machine. The SDK passes its errors on only as text.
+/// Error messages that mean the guest would fail on any machine. The SDK only exposes its errors as text.
 const OF_THE_GUEST: [&str; 5] =
     ["invalid memory access", "unimplemented", "breakpoint encountered", "unconstrained", "deferred proof"];
 
@@ -189,7 +190,7 @@ fn blame(error: String) -> Failure {
     if OF_THE_GUEST.iter().any(|words| error.contains(words)) {
         Failure::no_proof(error)
     } else if error.contains("killed by memory monitor") || error.contains("consumes too much memory") {
-        // This spends an attempt. A machine with a higher limit can still prove the task.
+        // Count the attempt but allow a retry, because a machine with a higher limit could still prove the task.
         format!("the guest exceeds this machine's MEMORY_LIMIT: {error}").into()
     } else if error.contains("killed externally") {
         Failure::machine(format!("out of memory: {error}"))

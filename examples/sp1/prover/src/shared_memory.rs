@@ -1,5 +1,5 @@
-//! SP1 keeps a guest's memory and trace in `/dev/shm/sp1_*`, and removes these files only when a proof ends by itself.
-//! They can hold gigabytes, and the task's input.
+//! Cleans up SP1's shared memory. SP1 keeps a guest's memory and trace in `/dev/shm/sp1_*`, and leaves those files
+//! behind if a proof is interrupted. They can be gigabytes in size, and contain the task's input.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use std::{fs, io, process, thread};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-/// The files of one execution share `sp1_` and 24 characters.
+/// All files from one execution share a prefix, which is `sp1_` followed by 24 characters.
 const ID_LENGTH: usize = 28;
-/// A younger file may be one that its process has not mapped yet.
+/// The minimum age for deleting a file. A newer one may just not have been mapped by its process yet.
 const ABANDONED_AFTER: Duration = Duration::from_secs(10);
 
 fn id_in(name: &str) -> Option<&str> {
     name.strip_prefix("sem.").unwrap_or(name).get(..ID_LENGTH).filter(|id| id.starts_with("sp1_"))
 }
 
-/// The executions whose files a process has mapped. Only Linux tells.
+/// Returns the IDs of the executions whose files a process has mapped. Always empty outside Linux.
 fn mapped_by(process: &str) -> BTreeSet<String> {
     let maps = fs::read_to_string(format!("/proc/{process}/maps")).unwrap_or_default();
     maps.split("/dev/shm/").skip(1).filter_map(id_in).map(str::to_owned).collect()
@@ -30,13 +30,13 @@ fn entries(folder: &str) -> impl Iterator<Item = fs::DirEntry> {
 fn remove(is_chosen: impl Fn(&str, &fs::DirEntry) -> bool) {
     for file in entries("/dev/shm") {
         if id_in(&file.file_name().to_string_lossy()).is_some_and(|id| is_chosen(id, &file)) {
-            // The file may be another user's, or gone by now.
+            // Ignore errors, because the file may belong to another user or already be gone.
             let _ = fs::remove_file(file.path());
         }
     }
 }
 
-/// The pool cancels a proof with SIGTERM.
+/// Removes this process's files when it is terminated. The pool cancels a proof by sending SIGTERM.
 pub fn remove_on_signal() -> io::Result<()> {
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     thread::spawn(move || {
@@ -49,7 +49,7 @@ pub fn remove_on_signal() -> io::Result<()> {
     Ok(())
 }
 
-/// Removes what a prover has left when SIGKILL ended it, as after a lack of memory.
+/// Removes the files left behind by provers that were killed with SIGKILL, for example after running out of memory.
 pub fn remove_abandoned() {
     let used: BTreeSet<String> =
         entries("/proc").flat_map(|entry| mapped_by(&entry.file_name().to_string_lossy())).collect();
