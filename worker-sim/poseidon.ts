@@ -1,4 +1,5 @@
-// `node worker-sim/poseidon.ts` writes the module that Poseidon's arithmetic runs in. It is committed; a test compares.
+// `node worker-sim/poseidon.ts` generates the WebAssembly module for Poseidon's arithmetic. The module is
+// committed, and a test checks that it is up to date.
 
 import { writeFileSync } from "node:fs";
 import { assemble } from "../src/proofs/poseidon/assemble.ts";

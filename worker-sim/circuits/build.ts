@@ -1,12 +1,14 @@
-// `npm run circuits [-- NAME …]` compiles circuits, creates their keys, and lists the files in manifest.json. Without names it
-// does this for all circuits. The files are committed. The first run takes three minutes, nearly all for the powers of tau, which
-// later runs use again.
+// `npm run circuits [-- NAME …]` compiles the given circuits (all by default), generates their keys, and
+// lists the resulting files in manifest.json. These files are committed. The first run takes three minutes,
+// mostly to generate the powers of tau, which later runs reuse.
 //
-// `npm run circuits -- --check` compiles all circuits again, and compares the results and all committed files with the manifest.
+// `npm run circuits -- --check` recompiles every circuit, and checks the results and all committed files
+// against the manifest.
 //
-// A circuit is a folder beside this file, with a circom source of the same name. This script draws the random numbers of the
-// setup. The person who runs it could keep them and forge proofs. If a folder has a `ceremony.json` instead of the source, the
-// files come from a published package, with keys from a ceremony of many people.
+// Each circuit is a directory next to this file, containing a circom source file of the same name. This
+// script generates the randomness for the trusted setup, so whoever runs it could keep that randomness and
+// forge proofs. If a directory contains `ceremony.json` instead of a source file, its files come from a
+// published package whose keys were generated in a multi-party ceremony.
 
 import { execFile } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
@@ -17,12 +19,12 @@ import { promisify } from "node:util";
 import { verifyingKeyHash } from "../../src/proofs/verifying-key.ts";
 
 const SINGLE_PARTY = "dev-single-party";
-/** Circuits can have 2^13 constraints. A higher limit takes minutes more. */
+/** Allows circuits of up to 2^13 constraints. Raising the limit adds minutes to the setup. */
 const POWER = 13;
 
 const here = import.meta.dirname;
 const project = join(here, "../..");
-/** Not committed: the powers of tau (9 MB), which the next run uses again, and intermediate files. */
+/** Holds intermediate files and the powers of tau (9 MB), which later runs reuse. It isn't committed. */
 const cache = join(here, ".cache");
 const run = promisify(execFile);
 
@@ -31,20 +33,20 @@ interface Manifest {
   readonly circuits: Readonly<Record<string, Made>>;
 }
 
-/** The files of one circuit. */
+/** A circuit's entry in the manifest. */
 interface Made {
   /** How the keys were made. */
   readonly setup: string;
   readonly made_with: Readonly<Record<string, string | number>>;
-  /** Identifies the verifying key for provers and coordinator. */
+  /** The hash by which provers and the cluster identify the verifying key. */
   readonly vk_hash: string;
   /** SHA-256 of the constraint system, which is not committed. */
   readonly r1cs?: string;
-  /** SHA-256 of each file, by its path from the project's root. */
+  /** The SHA-256 of each file, keyed by its path relative to the project root. */
   readonly files: Readonly<Record<string, string>>;
 }
 
-/** Keys from a package: `files` are paths in it. */
+/** Describes an npm package that contains keys from a ceremony. `files` holds paths within the package. */
 interface Ceremony {
   readonly setup: string;
   readonly package: string;
@@ -112,7 +114,7 @@ async function makeKeys(circuit: string, compiled: Compiled, ptau: string): Prom
   console.log(`${circuit}: keys made and checked against the circuit`);
 }
 
-/** The proving key, the witness calculator, and the verifying key. */
+/** Returns the paths of a circuit's committed proving key, witness calculator and verifying key. */
 function committed(circuit: string): readonly [zkey: string, wasm: string, vk: string] {
   const folder = join(here, circuit);
   const vk = join(project, "src/proofs", circuit, "verifying-key.json");
@@ -152,7 +154,10 @@ async function ceremonyOf(circuit: string): Promise<Ceremony | undefined> {
   return existsSync(file) ? (JSON.parse(await readFile(file, "utf8")) as Ceremony) : undefined;
 }
 
-/** The package is not a dependency, because it has 109 MB: keys for trees of all depths. */
+/**
+ * Downloads a ceremony's package and extracts the circuit's files. The package isn't a dependency, because it
+ * contains keys for every tree depth and takes up 109 MB.
+ */
 async function takeFromCeremony(circuit: string, ceremony: Ceremony): Promise<Made> {
   const { files, integrity } = ceremony;
   const out = join(cache, circuit);
@@ -257,5 +262,5 @@ async function version(name: string): Promise<string> {
 const [, , ...given] = process.argv;
 if (given.includes("--check")) process.exitCode = (await check()) ? 0 : 1;
 else await build(given);
-// The threads of snarkjs would keep the process running.
+// Exit explicitly, because snarkjs's threads would keep the process alive.
 process.exit();

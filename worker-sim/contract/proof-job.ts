@@ -1,5 +1,5 @@
-// Converts the input of a lease to the input of the circuit's witness calculator. All numbers are checked first, because snarkjs
-// reduces numbers above the field's order without an error.
+// Converts a leased task's input to the format that the circuit's witness calculator expects. All numbers are
+// validated first, because snarkjs silently reduces any that exceed the field order.
 
 import * as z from "zod";
 import type { Sealed } from "../../src/api/sealed.ts";
@@ -11,25 +11,29 @@ import type { ParentResult } from "../../src/state-machine/graph-records.ts";
 import { ProverError } from "../failures/prover-error.ts";
 
 export interface ProofJob {
-  /** With `key`, a file is decrypted after its download. */
+  /** The task's input files. A file that has a `key` is decrypted after it is downloaded. */
   readonly files?:
     | Readonly<Record<string, (FileReference & { readonly key?: string }) | ParentResult>>
     | undefined;
   readonly sealed?: Sealed | undefined;
-  /** The condition on the public values of a zkVM, or the conditions of a sealed task as they were submitted. */
+  /**
+   * The expected public values of a zkVM proof or, for a sealed task, the expectations exactly as submitted.
+   */
   readonly expect?: unknown;
   readonly circuit: string;
   readonly task_id: string;
-  /** The fields of the circuit, and `blinding` and `context` as decimal strings. */
+  /** The circuit's input fields, plus `blinding` and `context` as decimal strings. */
   readonly input: unknown;
-  /** The input with all digits, if a number of `input` has lost some. */
+  /** The input as JSON text. Set only if a number in `input` has lost precision. */
   readonly input_json?: string | undefined;
-  /** The public inputs that the proof must have. Null: the prover determines the value. */
+  /** The public inputs that the proof must have. A null entry means that the prover determines that value. */
   readonly public_inputs?: readonly (string | null)[];
-  /** Only a registered circuit with a signal for the context gets it here. Its `input` does not contain it. */
+  /**
+   * The task's context. Set only for a registered circuit that has a context signal, whose `input` omits it.
+   */
   readonly context?: string | undefined;
   readonly attempt?: number;
-  /** The fingerprints of the witness commands that have accepted proofs of the circuit. */
+  /** The fingerprints of the witness commands that have contributed to an accepted proof of this circuit. */
   readonly calculators?: readonly string[] | undefined;
   readonly max_runtime_ms?: number | undefined;
 }
@@ -38,8 +42,11 @@ const BLINDING_BOUND = 2n ** 248n;
 const secrets = z.object({ blinding: z.string(), context: z.string() });
 
 /**
- * Also computes `context` from the task's id and this prover's key, and compares it with that of the lease. So a coordinator with
- * another key is detected before the proof. Throws `ProverError`.
+ * Builds the witness calculator's input for a built-in circuit. It also recomputes `context` from the task ID
+ * and this prover's key, and compares it with the lease's value, so that a cluster with a different key is
+ * detected before proving starts.
+ *
+ * @throws {ProverError} If the circuit is unknown, the keys differ or the input is invalid.
  */
 export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "files">): WitnessInput {
   const circuit = circuitsOf({ bench: true }).get(name);
@@ -60,7 +67,10 @@ export function witnessInput({ circuit: name, task_id, input }: Omit<ProofJob, "
   }
 }
 
-/** The two fields that the coordinator adds to each input. Throws `ProverError`. */
+/**
+ * Validates and returns the two fields that the cluster adds to every input. Throws `ProverError` if they are
+ * invalid.
+ */
 export function validSecrets(input: unknown) {
   try {
     const { blinding, context } = secrets.parse(input);

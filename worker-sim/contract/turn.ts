@@ -1,24 +1,45 @@
 import type { Workspaces } from "../artifacts/workspaces.ts";
 
-/** How a prover that has files to download takes its turn, so that its downloads hold no slot of the pool. */
+/**
+ * Lets a prover control when its job is admitted, so that the job doesn't occupy one of the pool's slots
+ * while it downloads files.
+ */
 export interface Turn {
-  /** Call it before the downloads. The pool then keeps room on the disk for what the proof writes into this directory. */
+  /**
+   * Asks the pool to reserve disk space for what the job will write to `directory`. Call it before
+   * downloading.
+   */
   worksIn(directory: string, workspaces: Workspaces): void;
-  /** Call it when the files are there. Resolves when the pool has a slot for the proof. */
+  /** Waits until the pool has a slot for the proof. Call it once the files have been downloaded. */
   slot(): Promise<void>;
   /**
-   * Call it last before the proof. Waits for the slot and for the cluster's consent, and starts the time limit.
-   * @param load_allowance_ms the limit is longer by this much, because a program first loads its key
+   * Waits for a slot and for the cluster's permission to start, then starts the clock on the time limit. Call
+   * it immediately before proving.
+   *
+   * @param load_allowance_ms Extra time to allow for a program that must load its key first.
    */
   begin(load_allowance_ms?: number): Promise<void>;
-  /** A program has to load its key after all, so the time limit is longer by this much. */
+  /** Extends the time limit when it turns out, after `begin`, that a program must load its key. */
   loads(load_allowance_ms: number): void;
-  /** Frees the slot before the prover has cleaned up. Otherwise the pool does that afterwards. */
+  /** Releases the slot early. Otherwise, the pool releases it after the prover has cleaned up. */
   end(): void;
-  /** The result exists, and only has to be prepared for its delivery. This ends the time limit and frees the slot. */
+  /**
+   * Reports that proving has finished, and that the result only needs to be prepared for delivery. This lifts
+   * the time limit and releases the slot.
+   */
   proved(): void;
-  /** A download waits for its server or for room; without `by`, the proof waits for something else; without arguments, it goes on. Throws if the pool will not wait for it. */
+  /**
+   * Reports that the job is blocked. Call it without arguments when the job resumes.
+   *
+   * @param reason An explanation for users, which the pool sends to the cluster.
+   * @param by "server" if a download's server is failing or too slow, or "room" if the job needs disk space.
+   *   Omit it for any other wait.
+   * @throws {ProverError} If `by` is "server" and too many downloads are already stalled.
+   */
   stalled(reason?: string, by?: "server" | "room"): void;
-  /** Returns the current time limit, because that of a circuit can be raised during a proof. */
+  /**
+   * Returns the current time limit. It may change, because a circuit's limit can be raised while a proof
+   * runs.
+   */
   limit(): number | undefined;
 }

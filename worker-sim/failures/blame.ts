@@ -11,7 +11,7 @@ export const INTERRUPTED: readonly string[] = [
   "exit-130",
   "exit-129",
 ];
-/** After these failures, no other attempt can succeed. */
+/** The error codes of failures that no retry can fix. */
 const FINAL: readonly string[] = [
   "invalid-input",
   "wrong-registration",
@@ -23,7 +23,10 @@ const FINAL: readonly string[] = [
   "result-to-missing",
 ];
 const EX_TEMPFAIL = "exit-75";
-/** These error codes mean a lack of memory. SIGKILL (exit code 137) is included, because the kernel's OOM killer sends it. */
+/**
+ * The error codes of a prover that ran out of memory. SIGKILL (exit code 137) is included, because the
+ * kernel's OOM killer sends it.
+ */
 const OF_MEMORY: readonly string[] = ["out-of-memory", "killed-SIGKILL", "exit-137"];
 const OF_THE_MACHINE: readonly string[] = [
   "unknown-circuit",
@@ -34,7 +37,7 @@ const OF_THE_MACHINE: readonly string[] = [
   "files-missing",
   "not-started",
   "disk-limit",
-  // The program was built for another processor.
+  // An illegal instruction means that the program was built for a different CPU.
   "killed-SIGILL",
   "exit-132",
   // 71 is EX_OSERR, 126 means that the program cannot be executed, and 127 that the program or a library is missing.
@@ -43,8 +46,8 @@ const OF_THE_MACHINE: readonly string[] = [
   "exit-127",
 ];
 /**
- * Matches how C, C++, Rust, Go, Node, Python, CUDA and SP1 report a lack of memory. It does not match a failed assertion inside `malloc`,
- * which means that the program has corrupted its heap.
+ * Matches the out-of-memory messages of C, C++, Rust, Go, Node, Python, CUDA and SP1. It doesn't match a
+ * failed assertion inside `malloc`, which indicates heap corruption instead.
  */
 const NO_MEMORY =
   /out.?of.?memory|(?:cannot|can't|could not|unable to|failed to) (?:alloc|malloc)|failed calling malloc|bad_alloc|AllocError|memory allocation of|allocation failed|executor process was killed externally|Memory(?:Error|Allocation)|[mc]alloc\b(?!\.c|.*assert).{0,40}\bfail/i;
@@ -52,7 +55,7 @@ const NO_DISK_OR_GPU =
   /no space left|disk quota exceeded|no CUDA.{0,10}(?:device|GPU)|CUDA_?Error_?No_?Device|no NVIDIA driver|CUDA driver version is insufficient/i;
 
 export interface Blame {
-  /** Whose fault the failure is. Only a fault of the task counts against the task's `max_attempts`. */
+  /** What caused the failure. Only failures caused by the task count toward its `max_attempts`. */
   readonly cause: FailureCause;
   readonly lacks?: "memory";
   /** Whether the task may succeed elsewhere or later. */
@@ -60,9 +63,11 @@ export interface Blame {
 }
 
 /**
- * Whose fault a failure is.
- * @param output what the prover has printed. Only its fatal error is searched for signs of a machine fault, or its last lines if it has none
- * @param stated the cause, if the prover knows it
+ * Determines what caused a failure, and whether the task can be retried.
+ *
+ * @param output The prover's output. We look for signs of a machine fault only in its fatal error or, if
+ *   there is none, in its last lines.
+ * @param stated The cause, if the prover already knows it.
  */
 export function blame(code: string, output: string, stated?: FailureCause): Blame {
   const text = blamingText(output);
@@ -74,7 +79,8 @@ export function blame(code: string, output: string, stated?: FailureCause): Blam
 
 function causeOf(code: string, shortage: boolean): FailureCause {
   if (FINAL.includes(code)) return "task";
-  // A command that runs until its time limit has survived any shortage that it has printed.
+  // A timeout counts against the task even if the command printed something like "out of memory", because the
+  // command kept running afterward.
   if (code === "timed-out") return "task";
   if (code === EX_TEMPFAIL || INTERRUPTED.includes(code)) return "transient";
   return shortage || OF_THE_MACHINE.includes(code) ? "machine" : "task";

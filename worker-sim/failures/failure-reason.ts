@@ -5,7 +5,7 @@
 import { stripVTControlCharacters } from "node:util";
 import { shortened } from "../../src/state-machine/shortened.ts";
 
-/** How Go, Rust, C++ and Node begin the message with which they end a program. */
+/** Matches the first line of a fatal error from Go, Rust, C++ or Node. */
 const FATAL =
   /^(?:panic: |fatal error: |runtime: out of memory|SIG[A-Z]+: |thread '.* panicked at |The application panicked|memory allocation of |terminate called )/i;
 /** On x86 Linux, the zkVM SP1 shows the output of its guest (the program being proved) only in its debug log, after this prefix. */
@@ -20,7 +20,10 @@ const TRACE_BEGINS =
   /^(?:goroutine \d|runtime stack:|stack backtrace:|-+ Native stack trace|note: run with|\s+at )/i;
 /** Matches a line that continues a stack trace. The last three alternatives are Node's numbered frames, Go's calls, and Go's register dump. */
 const TRACE_GOES_ON = /^(?:$|\s|created by |note: |\.\.\.|\d+: |\S+\(.*\)$|\w+ +0x)/;
-/** This many lines of a fatal error are kept, because Rust and C++ print the message on the second line, and its causes after that. */
+/**
+ * How many lines of a fatal error to keep. Rust and C++ print the message on the second line, followed by its
+ * causes.
+ */
 const FATAL_LINES = 4;
 const FATAL_LENGTH_MAX = 600;
 const LAST_LINES = 5;
@@ -88,16 +91,17 @@ export class FailureReason {
   }
 
   /**
-   * The text to search for signs of a machine fault, such as a lack of memory. It is empty if a zkVM's guest program has panicked, because the
-   * guest has the same memory on every machine.
+   * The text to search for signs of a machine fault, such as running out of memory. It is empty if a zkVM's
+   * guest program panicked, because the guest has the same amount of memory on every machine.
    */
   get blaming(): string {
     return this.#of_guest ? "" : this.fatal || this.#last.join("\n");
   }
 
   /**
-   * Returns the texts to search for signs of a machine fault, after a program has answered a job with this error. The program may wrap the
-   * real prover, whose last output then comes before the wrapper's own traceback or panic.
+   * Returns the texts to search for signs of a machine fault when a program responds to a job with `error`.
+   * The program may be a wrapper around the real prover, in which case the prover's last output precedes the
+   * wrapper's own traceback or panic.
    */
   blamingWith(error: string): readonly string[] {
     if (this.#of_guest || GUEST_FAILED.test(error)) return [];

@@ -1,10 +1,14 @@
-/** Errors of provers, and whose fault each is. Programs use this file without snarkjs. */
+/**
+ * Defines prover errors, each of which records what caused the failure. This file can be imported without
+ * loading snarkjs.
+ */
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { blame } from "../failures/blame.ts";
 
 /**
- * Why there is no proof. `key-mismatch`: the coordinator uses another verifying key. `invalid-input`: no prover can prove this
- * task. `prover-crashed`: the thread ended, and another attempt may succeed. docs/reference/pool.md has the codes of commands.
+ * Identifies why proving failed. For example, `key-mismatch` means that the cluster uses a different
+ * verifying key, `invalid-input` that no prover can prove the task, and `prover-crashed` that the thread died
+ * and a retry may succeed. See docs/reference/pool.md for the codes that apply to commands.
  */
 export type ProverErrorCode =
   | "unknown-circuit"
@@ -31,10 +35,10 @@ export type ProverErrorCode =
   | `exit-${number}`
   | `killed-${string}`;
 
-/** What the pool has seen of a command's attempt. */
+/** Diagnostics that the pool collected while a command ran. */
 export interface Measured {
   readonly peak_memory_bytes?: number | undefined;
-  /** The private file with the output of a command that has failed. */
+  /** The path of a private file that contains the output of a failed command. */
   readonly output_file?: string | undefined;
 }
 
@@ -51,12 +55,12 @@ interface ProverErrorOptions extends ErrorOptions {
 export class ProverError extends Error {
   override readonly name = "ProverError";
   readonly code: ProverErrorCode;
-  /** Only a fault of the task is sure to spend one of its attempts. */
+  /** What caused the failure. Only a failure caused by the task is certain to count toward `max_attempts`. */
   readonly fault: FailureCause;
   readonly lacks: "memory" | undefined;
   /** Whether the task may succeed elsewhere or later. */
   readonly retryable: boolean;
-  /** Whether there is no proof because the witness doesn't satisfy the proving key. */
+  /** Whether proving failed because the witness doesn't satisfy the proving key. */
   readonly unsatisfiedKey: boolean;
   measured: Measured = {};
 
@@ -90,7 +94,7 @@ export function isUnsatisfiedKey(error: unknown): boolean {
   return error instanceof ProverError && error.unsatisfiedKey;
 }
 
-/** @param reason must not quote a value of the input */
+/** Creates an `invalid-input` error. `reason` must not quote any input values. */
 export function invalidInput(reason: string): ProverError {
   return new ProverError("invalid-input", reason);
 }

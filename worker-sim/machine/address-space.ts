@@ -1,18 +1,22 @@
-// Lets the threads work under a limit on virtual memory (`ulimit -v`), as Slurm sets it.
+// Lets the pool's threads run under a virtual memory limit (`ulimit -v`), such as the one that Slurm sets.
 //
-// V8 surrounds each WebAssembly memory with gigabytes of guard pages, unless Node runs with --disable-wasm-trap-handler, which
-// cli/select-node.js adds under any such limit. Even then, a memory reserves addresses for its largest possible size of 4 GB. So the pool
-// lowers that size until the memories of all its threads fit.
+// V8 surrounds each WebAssembly memory with gigabytes of guard pages, unless Node runs with
+// --disable-wasm-trap-handler, which cli/select-node.js adds whenever there is a limit. Even then, each
+// memory reserves address space for its maximum size of 4 GB. The pool therefore lowers that maximum until
+// the memories of all its threads fit.
 
 import { readFileSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 import { UsageProblem } from "../../process/problem.ts";
 
-/** A thread reserves this much for its heap, its compiled code and its arena of malloc. */
+/** The address space that a thread reserves for its heap, compiled code and malloc arena. */
 const THREAD_BYTES = 0.5e9;
-/** The numbers of WebAssembly memories, with the witness calculator and snarkjs. */
+/**
+ * How many WebAssembly memories each kind of thread uses, including those of the witness calculator and
+ * snarkjs.
+ */
 const MEMORIES = { proving: 8, helper: 4 };
-/** This share of the free addresses is left to keys and to the buffers of proofs. */
+/** The fraction of the free address space that is set aside for keys and proof buffers. */
 const DATA_SHARE = 1 / 3;
 const [WASM_BYTES_MIN, WASM_BYTES_MAX] = [64e6, 2 ** 32];
 const PAGE_BYTES = 65_536;
@@ -28,19 +32,21 @@ function numberIn(file: string, pattern: RegExp): number | undefined {
   }
 }
 
-/** The process's limit in bytes, if it has one. */
+/** The process's virtual memory limit in bytes, if it has one. */
 export const ADDRESS_LIMIT: number | undefined = numberIn("limits", /^Max address space +(\d+)/m);
 
 export interface AddressBudget {
-  /** What keys and proofs may take together. */
+  /** The total address space available for keys and proofs. */
   readonly data_bytes: number;
-  /** The largest size of one WebAssembly memory. */
+  /** The maximum size of a WebAssembly memory. */
   readonly wasm_bytes: number;
 }
 
 /**
- * Call it before the threads start. Returns undefined if there is no limit.
- * @throws {UsageProblem} if the limit is too low for this many threads
+ * Divides the address space between WebAssembly memories and proof data. Call it before starting any threads.
+ * Returns undefined if there is no limit.
+ *
+ * @throws {UsageProblem} If the limit is too low for this many threads.
  */
 export function divideAddresses(threads: number, cores: number): AddressBudget | undefined {
   if (ADDRESS_LIMIT === undefined) return undefined;

@@ -1,8 +1,8 @@
 /**
- * Admission control for what the workers of a pool share: the memory, and the number of proofs that may run at a time.
+ * Admission control for a pool's workers, which share its memory and its limit on concurrent proofs.
  *
- * A proof reserves its memory before it starts. Proofs with the same loaded key reserve that key once. Proofs are admitted in FIFO
- * order, so that small ones cannot starve a large one.
+ * A proof reserves memory before it starts. A loaded key is counted only once, however many proofs use it.
+ * Proofs are admitted in FIFO order, so that small ones can't starve a large one.
  */
 import { EventEmitter, once } from "node:events";
 import { totalmem } from "node:os";
@@ -20,7 +20,7 @@ export function presentMemory(): number {
 
 export interface MachineLimits {
   readonly max_proofs?: number | undefined;
-  /** The memory for the pool's process. The default is most of what the machine or the cgroup has. */
+  /** How much memory the pool's process may use. Defaults to most of the machine's or cgroup's memory. */
   readonly memory_gb?: number | undefined;
   /** The address space that is left for proofs under a limit on virtual memory (`ulimit -v`). */
   readonly address_bytes?: number | undefined;
@@ -32,17 +32,20 @@ export function allowedMemory({ memory_gb }: MachineLimits): number {
 
 /** The memory that one proof needs. */
 export interface Demand {
-  /** The memory that this proof needs for itself, without a proving key that it shares with other proofs. */
+  /** The proof's own memory, excluding any proving key that it shares with other proofs. */
   readonly bytes: number;
-  /** Set if the built-in prover makes the proof. */
+  /** Set if the proof uses the built-in prover. */
   readonly built_in?: {
     /** Proofs with the same path share one loaded key. */
     readonly zkey: string;
     readonly key_bytes: number;
-    /** The total memory that snarkjs needs if the built-in prover fails and snarkjs repeats the proof. It replaces `bytes` and `key_bytes`. */
+    /**
+     * The total memory needed to redo the proof with snarkjs if the built-in prover fails. It replaces
+     * `bytes` and `key_bytes`.
+     */
     readonly fallback_bytes: number;
   };
-  /** Set while snarkjs repeats a proof. */
+  /** Set while snarkjs redoes a proof after the built-in prover has failed. */
   readonly is_fallback?: boolean;
 }
 
@@ -50,13 +53,15 @@ export const NO_DEMAND: Demand = { bytes: 0 };
 
 export interface Reservation {
   /**
-   * Releases the built-in prover's memory, and waits for the memory that snarkjs needs to repeat the proof. Does nothing for other provers.
-   * @throws {ProverError} if snarkjs needs more memory than the pool has
+   * Releases the built-in prover's memory, and waits for enough memory to redo the proof with snarkjs. Does
+   * nothing for other provers.
+   *
+   * @throws {ProverError} If snarkjs needs more memory than the pool has.
    */
   fallBack(): Promise<void>;
   /** Releases the memory while this proof waits for other proofs. Those may need the memory, so keeping it could deadlock. */
   suspend(): void;
-  /** Waits for the memory that `suspend` has given up, if any. */
+  /** Waits to reacquire any memory that `suspend` released. */
   resume(): Promise<void>;
   leave(): void;
 }
@@ -66,7 +71,9 @@ const size = (bytes: number): string => {
   return `${Number((bytes / unit).toPrecision(3))} ${name}`;
 };
 
-/** Emits `change` when there may be room for another proof. */
+/**
+ * Admits proofs and tracks their reservations. Emits `change` whenever capacity may have become available.
+ */
 export class Machine extends EventEmitter<{ change: [] }> {
   readonly max_proofs: number | undefined;
   readonly memory_bytes: number;
@@ -83,8 +90,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
   #protectedBytes = () => 0;
   readonly #waiting: symbol[] = [];
   /**
-   * Admitted proofs that have released their memory and wait for memory again. They go before the new proofs in `#waiting`, which could
-   * otherwise deadlock: the admitted proofs still count against `max_proofs`.
+   * Admitted proofs that are waiting to reacquire memory. They take priority over the new proofs in
+   * `#waiting`. Otherwise the two could deadlock, because admitted proofs still count toward `max_proofs`.
    */
   readonly #regaining: symbol[] = [];
 
@@ -100,19 +107,23 @@ export class Machine extends EventEmitter<{ change: [] }> {
     this.#address_bytes = address_bytes;
   }
 
-  /** The memory that is not reserved. It is negative while a proof that does not fit runs alone. */
+  /** The unreserved memory. It is negative while an oversized proof runs alone. */
   get spare_bytes(): number {
     return this.memory_bytes - this.#fixed_bytes - this.#bytes;
   }
 
-  /** The memory that even the largest fallback leaves when it runs alone, among the circuits that have been proved so far. */
+  /**
+   * The memory that would remain if the largest snarkjs fallback ran alone. Only circuits that the pool has
+   * proved so far are considered.
+   */
   get bytes_beside_fallback(): number {
     return this.memory_bytes - this.#fixed_bytes - this.#largest_fallback_bytes;
   }
 
   /**
-   * Keeps fallbacks from taking this much of the unreserved memory, because any client can cause them. A fallback waits for other proofs to
-   * end instead, and new proofs start beside it only if they leave that memory too.
+   * Prevents snarkjs fallbacks, which any client can trigger, from using `protectedBytes()` of the unreserved
+   * memory. A fallback waits for other proofs to finish instead. While it runs, new proofs must leave that
+   * memory free too.
    */
   protect(protectedBytes: () => number): void {
     this.#protectedBytes = protectedBytes;
@@ -131,11 +142,15 @@ export class Machine extends EventEmitter<{ change: [] }> {
     return Math.max(fitting, this.#bytes === 0 ? 1 : 0);
   }
 
-  /** @throws {ProverError} if the proof needs so much memory that trying it would get the whole pool killed, with its other proofs */
+  /**
+   * Throws a `ProverError` if the proof needs so much memory that attempting it would get the pool killed,
+   * along with its other proofs.
+   */
   assertFits({ bytes, built_in }: Demand): void {
     const needed = bytes + (built_in?.key_bytes ?? 0);
-    // The estimates for other provers are generous, so they may be up to twice the limit. The estimate for the built-in prover is accurate, so
-    // it must also fit in the memory that the machine really has. No proof can exceed the limit on addresses.
+    // Estimates for other provers are generous, so we allow up to twice the limit. The built-in prover's
+    // estimate is accurate, so it must also fit in the machine's actual memory. No proof may exceed the
+    // address space limit.
     const existing = built_in === undefined ? Infinity : Math.max(this.memory_bytes, presentMemory());
     if (needed <= Math.min(2 * this.memory_bytes, existing - this.#fixed_bytes, this.#address_bytes)) return;
     throw new ProverError("out-of-memory", this.#refusal(needed));
@@ -152,7 +167,10 @@ export class Machine extends EventEmitter<{ change: [] }> {
       : `${figures}. Give the machine or container more memory`;
   }
 
-  /** Waits until the proof may start, and reserves its memory. An abort of `signal` also ends a later wait in `fallBack` or `resume`. */
+  /**
+   * Waits until the proof may start, and reserves its memory. Aborting `signal` also cancels any later wait
+   * in `fallBack` or `resume`.
+   */
   async enter(demand: Demand, signal: AbortSignal): Promise<Reservation> {
     this.assertFits(demand);
     if (demand.bytes === 0 && this.max_proofs === undefined)
@@ -202,8 +220,8 @@ export class Machine extends EventEmitter<{ change: [] }> {
   }
 
   /**
-   * Reserves the memory for repeating a proof with snarkjs. Unlike a first try, this may never exceed the memory limit, because any client can
-   * cause such a repeat by submitting a wrong witness.
+   * Reserves the memory to redo a proof with snarkjs. Unlike the first try, a fallback may never exceed the
+   * memory limit, because any client can trigger one by submitting a wrong witness.
    */
   async #fallBack(ticket: symbol, signal: AbortSignal): Promise<void> {
     const bytes = this.#held.get(ticket)?.built_in?.fallback_bytes;

@@ -7,9 +7,12 @@ export interface CoreSets {
   within<Result>(use: (prefix: readonly string[]) => Promise<Result>): Promise<Result>;
 }
 
-/** Returns undefined without `taskset`, which only Linux has. */
+/**
+ * Creates an allocator for sets of `size` cores. Returns undefined if `taskset`, a Linux tool, is
+ * unavailable.
+ */
 export function openCoreSets(size: number): CoreSets | undefined {
-  // The answer ends with a mask of the cores that this process may use.
+  // The output ends with a mask of the cores that this process may use.
   const { stdout } = spawnSync("taskset", ["-p", String(process.pid)], { encoding: "utf8" });
   const [, mask] = /: ([0-9a-f,]+)$/m.exec(stdout ?? "") ?? [];
   if (mask === undefined) return undefined;

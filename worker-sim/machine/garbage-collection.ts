@@ -1,15 +1,16 @@
-// Forces garbage collections.
+// Forces garbage collection.
 //
-// Shared memory is freed only after each thread that has seen it has collected its garbage. V8 does not count such memory, and an
-// idle thread never collects. Without forced collections, dropped keys and old witnesses would stay beyond MEMORY_GB.
+// Shared memory is freed only after every thread that has referenced it has run its garbage collector. V8
+// doesn't track such memory, and an idle thread never collects. Without forced collections, evicted keys and
+// old witnesses would push the pool over MEMORY_GB.
 
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { BroadcastChannel } from "node:worker_threads";
 
 /**
- * A thread collects its garbage after proofs with this many scalars in total. Such proofs leave about 20 MB of garbage, and take a hundred
- * times as long as the collection.
+ * A thread forces a collection once its proofs have processed this many scalars in total. By then, they have
+ * left about 20 MB of garbage, and have run for a hundred times as long as a collection takes.
  */
 const SCALARS_MAX = 100_000;
 const CHANNEL = "troika: collect garbage";

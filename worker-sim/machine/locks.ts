@@ -1,27 +1,28 @@
 /**
- * Locks for what the pools of this machine share, such as a GPU, for example while a new pool replaces an old
- * one. The lock is an abstract socket, which the kernel removes together with its process. Only Linux has them, and
- * containers do not share them.
+ * Locks for resources, such as GPUs, that several pools on one machine may share, for example while a new
+ * pool replaces an old one. Each lock is an abstract Unix socket, which the kernel releases when its process
+ * exits. Abstract sockets exist only on Linux, and aren't shared between containers.
  */
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { killOrphansOfDeadPools } from "./orphans.ts";
 
 const POLL_MS = 200;
-/** Locks that another pool waited for when this pool released them. */
+/** Locks that another pool was waiting for when this pool released them. */
 const wanted = new Set<string>();
 
 export interface LockEvents {
-  /** Called again and again while this waits for the lock. */
+  /** Called periodically while waiting for the lock. */
   readonly onWait?: (() => void) | undefined;
-  /** Called again and again while this has the lock and another one waits. */
+  /** Called periodically while the caller holds the lock and someone else is waiting for it. */
   readonly onWanted?: (() => void) | undefined;
 }
 
 /**
- * Waits until the GPU is free. Returns the function that releases it.
- * @param device one GPU, or several with commas between them
- * @param share counts the earlier slots of the pool that have the same device, and prove on it at the same time
+ * Waits until the GPU is free, and locks it. Returns a function that releases the lock.
+ *
+ * @param device A GPU, or a comma-separated list of GPUs.
+ * @param share This slot's index among the pool's slots that use the same device concurrently.
  */
 export async function lockGpu(
   device: string,
@@ -33,24 +34,24 @@ export async function lockGpu(
     for (const one of releases) one();
   }
   try {
-    // All pools lock in this order, so no two wait for each other.
+    // Every pool acquires the locks in sorted order, which prevents deadlocks.
     for (const gpu of [...new Set(gpusIn(device))].sort())
       releases.push(await lockOneOf([share === 0 ? `gpu-${gpu}` : `gpu-${gpu}+${share}`], signal, events));
   } catch (error) {
     release();
     throw error;
   }
-  // A pool that was killed has released its lock, but its command may need another second to end.
+  // A killed pool releases its lock immediately, but its command may take another second to exit.
   await killOrphansOfDeadPools();
   return release;
 }
 
-/** Reads a value of `CUDA_VISIBLE_DEVICES`. */
+/** Parses a `CUDA_VISIBLE_DEVICES` value. */
 export function gpusIn(devices: string): readonly string[] {
   return devices.split(",").flatMap((gpu) => gpu.trim() || []);
 }
 
-/** Waits until one of these locks is free. Returns the function that releases it. */
+/** Acquires whichever of these locks becomes free first. Returns a function that releases it. */
 export async function lockOneOf(
   names: readonly string[],
   signal: AbortSignal,
@@ -58,7 +59,7 @@ export async function lockOneOf(
 ): Promise<() => void> {
   if (process.platform !== "linux") return () => {};
   const paths = names.map((name) => `\0troika-${name}`);
-  // The pause lets the waiting pool in. Otherwise a pool that always has another proof would keep the lock.
+  // Give a waiting pool time to take the lock. Otherwise, a pool that always has more work would starve it.
   if (paths.filter((path) => wanted.delete(path)).length > 0) await sleep(2 * POLL_MS, undefined, { signal });
   for (;;) {
     signal.throwIfAborted();
@@ -72,15 +73,15 @@ export async function lockOneOf(
   }
 }
 
-/** Tells the process that has the lock that another one waits. */
+/** Notifies the lock's holder that we are waiting for it. */
 function askFor(path: string): void {
   const socket = connect({ path }, () => socket.destroy());
-  // The lock may have been released meanwhile.
+  // The connection fails if the lock has been released in the meantime, which is harmless.
   socket.on("error", () => {});
   socket.unref();
 }
 
-/** Takes the lock, or returns undefined if another process listens there. */
+/** Tries to acquire the lock by listening on its socket. Returns undefined if the lock is already held. */
 function listen(path: string, onWanted: LockEvents["onWanted"]): Promise<(() => void) | undefined> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => {

@@ -1,6 +1,6 @@
 /**
- * Processes that a command left although its process group has ended, found by a variable in their environment. Linux
- * only: other systems do not show it.
+ * Finds and kills processes that have outlived a command's process group. They are identified by a marker in
+ * their environment, which we can read only on Linux.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasExited, listOf, processIds, THIS_PROCESS } from "../../process/proc.ts";
@@ -9,7 +9,7 @@ export const MARK = "TROIKA_RUN";
 const ROUNDS_MAX = 50;
 const ROUND_MS = 20;
 
-/** A value of {@link MARK} that no other run has. */
+/** Returns a value for {@link MARK} that is unique to this run. */
 export function markOf(run: string): string {
   return `${THIS_PROCESS}/${run}`;
 }
@@ -29,7 +29,10 @@ function marked(isWanted: (mark: string) => boolean): readonly number[] {
   });
 }
 
-/** Kills until none is left: a process can fork while the others are killed. Returns how many there were at first. */
+/**
+ * Kills the processes whose marker matches, and returns how many it initially found. It rescans until none
+ * are left, because one process can fork while the others are being killed.
+ */
 async function killMarked(isWanted: (mark: string) => boolean): Promise<number> {
   const found = marked(isWanted);
   let left = found;
@@ -38,7 +41,7 @@ async function killMarked(isWanted: (mark: string) => boolean): Promise<number> 
       try {
         process.kill(pid, "SIGKILL");
       } catch {
-        // The process has ended already.
+        // The process has already exited.
       }
     }
     await sleep(ROUND_MS);
@@ -51,7 +54,9 @@ export function killOrphansOf(mark: string): Promise<number> {
   return killMarked((found) => found === mark);
 }
 
-/** Kills the processes of pools on this machine that were killed together with their guards. */
+/**
+ * Kills the processes left behind by any pool on this machine that was killed along with its guard processes.
+ */
 export function killOrphansOfDeadPools(): Promise<number> {
   return killMarked(ofDeadPool);
 }

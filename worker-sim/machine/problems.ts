@@ -12,7 +12,7 @@ export type WorkerProblem = NonNullable<Registration["problems"]>[number] & {
 
 /** While there is a problem, the pool repeats its checks at this interval. */
 const CHECK_EVERY_MS = 2_000;
-/** A registration can name at most this many problems. */
+/** The maximum number of problems that a worker's registration can list. */
 const PROBLEMS_MAX = 16;
 
 export interface Problems {

@@ -1,4 +1,5 @@
-// Upper estimates of the memory that a pool's threads and their proofs take. `bench/provers/memory.ts` compares them with measured peaks.
+// Conservative estimates of the memory that a pool's threads and proofs use. `bench/provers/memory.ts`
+// compares them with measured peaks.
 
 import { open, stat } from "node:fs/promises";
 import { usableCores } from "../../process/cgroup.ts";
@@ -10,58 +11,79 @@ import { ProverError } from "../failures/prover-error.ts";
 import { suitsRapidsnark } from "./rapidsnark.ts";
 import { SLOT_TO_CELL_RATIO } from "./recompiler/representation.ts";
 
-/** The main thread, with its connections and downloads. */
+/** The memory used by the main thread, including its connections and downloads. */
 const PROCESS_BYTES = 150e6;
-/** A proving thread keeps its code, its MSM buckets and its recent calculators between proofs. */
+/**
+ * The memory that a proving thread retains between proofs, for its code, MSM buckets and recently used
+ * calculators.
+ */
 const THREAD_BYTES = 90e6;
 const HELPER_BYTES = 60e6;
-/** Helpers get at most this share of the memory, unless the operator has chosen their number. */
+/** The maximum fraction of memory for helper threads, unless the operator has configured their number. */
 const HELPERS_SHARE = 0.25;
-/** By default, the process with its threads and helpers takes less than this share of the memory. The rest is for proofs. */
+/**
+ * By default, the fixed overhead of the process, its threads and its helpers stays below this fraction of
+ * memory. The rest is for proofs.
+ */
 const FIXED_SHARE = 0.5;
 
 /** A loaded point has six doubles for each coordinate in the base field, and the index of its scalar. */
 const [G1_BYTES, G2_BYTES] = [100, 196];
-/** The built-in prover has two copies of the witness, and the MSMs' lists of positions. */
+/** Covers the built-in prover's two copies of the witness, and the MSMs' position lists. */
 const BYTES_PER_SIGNAL = 80;
-/** The three polynomials of the quotient, the twiddle factors, and the scalars of H. */
+/** Covers the quotient's three polynomials, the twiddle factors, and the scalars of H. */
 const BYTES_PER_DOMAIN_ELEMENT = 210;
 /** A loaded PLONK key has eleven columns, eight polynomials on cosets, a point, three wires and at most one addition for each gate. */
 const PLONK_KEY_BYTES_PER_GATE = 2_250;
 /** A PLONK proof allocates the FFT's matrix, four polynomials on cosets, 17 columns and the scalars of nine MSMs. */
 const PLONK_PROOF_BYTES_PER_GATE = 2_200;
-/** Adding up the results of those MSMs takes this much at any size. */
+/** The memory for summing a PLONK proof's MSM results, which doesn't depend on the circuit's size. */
 const PLONK_SUMS_BYTES = 2e6;
 
-/** snarkjs takes 2.6 to 4 times the size of the key. */
+/** snarkjs uses 2.6 to 4 times the key's size in memory. */
 const SNARKJS_BYTES_PER_KEY_BYTE = 4;
-/** In a fallback, the thread also loads snarkjs and builds its engine, beside what it keeps of the built-in prover. */
+/**
+ * A thread that falls back to snarkjs must load it and build its engine, on top of the memory that it retains
+ * for the built-in prover.
+ */
 const FALLBACK_BYTES = 200e6;
-/** rapidsnark's process takes 1.2 to 1.6 times the size of the key, and the thread has the witness. */
+/** The rapidsnark process uses 1.2 to 1.6 times the key's size, and our thread also holds the witness. */
 const RAPIDSNARK_BYTES_PER_KEY_BYTE = 2;
 
-/** The file is in memory as it was read, as it was patched, and in V8's module. */
+/** Three copies of the wasm are in memory: the original, the patched version, and V8's module. */
 const CALCULATOR_COPIES = 3;
-/** A calculator of circom 1 does not declare its memory. This is what one of circom 2 takes for SHA-256. */
+/**
+ * A circom 1 calculator doesn't declare its memory size, so we use the figure for a circom 2 calculator of
+ * SHA-256.
+ */
 const CIRCOM_1_BYTES_PER_SIGNAL = 260;
-/** A calculator's memory grows with its stack. */
+/** An allowance for the calculator's stack, which grows its memory beyond the initial size. */
 const CALCULATOR_STACK_BYTES = 16e6;
-/** The memory section follows the list of functions, which has about one byte for each. */
+/**
+ * How much of a wasm to read to find its memory section. That follows the function list, which takes about
+ * one byte per function.
+ */
 const CALCULATOR_HEAD_BYTES = 1e6;
 
-/** How many cores a proof's threads use by default. A small container on a large host has memory for few helpers. */
+/**
+ * Returns the default number of cores per proof. It is limited by memory, because a small container on a
+ * large host can afford only a few helper threads.
+ */
 export function affordableCores(memory_bytes: number, cores: number = usableCores()): number {
   const room = Math.min(HELPERS_SHARE * memory_bytes, FIXED_SHARE * memory_bytes - fixedBytes(1, 1) - 1);
   return Math.min(cores, 1 + Math.max(0, Math.floor(room / HELPER_BYTES)));
 }
 
-/** How many proving threads a pool has by default: one for each core, as far as the memory allows. */
+/** Returns the default number of proving threads: one per core, or fewer if memory is limited. */
 export function affordableThreads(memory_bytes: number, proof_cores = affordableCores(memory_bytes)): number {
   const room = FIXED_SHARE * memory_bytes - fixedBytes(0, proof_cores) - 1;
   return Math.min(usableCores(), Math.max(1, Math.floor(room / THREAD_BYTES)));
 }
 
-/** What the pool's process takes when all its threads and helpers have worked, and no proof runs. */
+/**
+ * Returns the memory that the pool's process uses between proofs, once all of its threads and helpers have
+ * warmed up.
+ */
 export function fixedBytes(threads: number, cores: number): number {
   return PROCESS_BYTES + threads * THREAD_BYTES + (cores - 1) * HELPER_BYTES;
 }
@@ -80,14 +102,15 @@ async function calculatorOf(wasm: string | undefined, header: ProvingKey | undef
   }
 }
 
-/** Returns the memory of the loaded key, and that of one proof without its witness. */
+/** Estimates the built-in prover's memory for the loaded key, and for one proof excluding its witness. */
 async function builtInBytes(zkey: string, { witness_size, domain, verifying_key }: ProvingKey) {
   if (verifying_key.protocol === "plonk") {
     const proof_bytes = PLONK_SUMS_BYTES + PLONK_PROOF_BYTES_PER_GATE * domain;
     return { key_bytes: PLONK_KEY_BYTES_PER_GATE * domain, proof_bytes };
   }
   const terms_bytes = await withSections(zkey, "zkey", async ({ length }) => length(GROTH16_SECTION.terms));
-  // The sections A, B and C have a point for each signal. Points at infinity take no memory, but only a load finds them.
+  // Sections A, B and C have one point per signal. Points at infinity use no memory, but we can't count them
+  // without loading the key.
   const key_bytes = terms_bytes + (2 * G1_BYTES + G2_BYTES) * witness_size + G1_BYTES * domain;
   return { key_bytes, proof_bytes: BYTES_PER_DOMAIN_ELEMENT * domain };
 }
@@ -99,14 +122,15 @@ export interface Estimate {
 }
 
 /**
- * Estimates one proof of a circom circuit from the headers of its files.
- * @throws {ProverError} if the witness calculator needs a larger WebAssembly memory than `has.wasm_bytes`
+ * Estimates the memory needed for one proof of a circom circuit, based on its file headers.
+ *
+ * @throws {ProverError} If the witness calculator needs more WebAssembly memory than `has.wasm_bytes`.
  */
 export async function estimateOf(
   { zkey, wasm }: { readonly zkey: string; readonly wasm?: string | undefined },
   has: { readonly rapidsnark: boolean; readonly built_in: boolean; readonly wasm_bytes?: number | undefined },
 ): Promise<Estimate> {
-  // The thread reports a key that cannot be read.
+  // Ignore an unreadable key here, because the proving thread will report it.
   const header = await readProvingKey(zkey).catch(() => undefined);
   const [{ size }, { wasm_bytes, code_bytes }] = [await stat(zkey), await calculatorOf(wasm, header)];
   if (wasm_bytes + CALCULATOR_STACK_BYTES > (has.wasm_bytes ?? Infinity)) {

@@ -1,4 +1,7 @@
-/** Groth16 on BN254 by rapidsnark's `prover`, or by any program with the same four arguments. A thread calculates the witness. */
+/**
+ * Generates Groth16 proofs on BN254 with rapidsnark's `prover`, or any program that takes the same four
+ * arguments. A proving thread calculates the witness.
+ */
 
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -12,23 +15,27 @@ import type { ThreadJob } from "./thread-job.ts";
 import type { Threads } from "./dispatch/threads.ts";
 
 export interface Rapidsnark {
-  /** The path of the program is absolute. */
+  /** The absolute path of the executable. */
   readonly program: string;
-  /** A witness is in this directory while it is proved. */
+  /** The directory that holds witnesses while they are being proved. */
   readonly scratch: string;
   readonly env: NodeJS.ProcessEnv;
-  /** rapidsnark has no setting for the number of its threads. */
+  /** Limits rapidsnark's cores through CPU affinity, because it has no option for its thread count. */
   readonly core_sets?: CoreSets | undefined;
 }
 
 export async function suitsRapidsnark(zkey: string): Promise<boolean> {
-  // The thread reports a key that cannot be read.
+  // Ignore an unreadable key here, because the proving thread will report it.
   const header = await readProvingKey(zkey).catch(() => undefined);
-  // rapidsnark 0.0.8 makes the proof and then fails: its buffer is one byte too short for the `null` that stands for no signals.
+  // For a circuit without public signals, rapidsnark 0.0.8 fails after proving, because its buffer is one
+  // byte too short for the `null` that it writes.
   return header !== undefined && isOnBn254(header) && header.verifying_key.nPublic > 0;
 }
 
-/** Returns undefined for a circuit that rapidsnark cannot prove. Rejects with `ProverError` or an `AbortError`. */
+/**
+ * Proves a job with rapidsnark, and verifies the result. Returns undefined if rapidsnark doesn't support the
+ * circuit. Rejects with a `ProverError` or an `AbortError`.
+ */
 export async function proveNatively(
   rapidsnark: Rapidsnark,
   run: Threads["run"],
@@ -52,7 +59,7 @@ export async function proveNatively(
     };
     await (rapidsnark.core_sets?.within(start) ?? start([]));
     const result = await readResult("groth16", paths, "").catch((cause: Error) => {
-      // rapidsnark does not check its writes.
+      // rapidsnark ignores write errors, so it reports success even if the disk is full.
       const message = `RAPIDSNARK wrote no proof; the disk may be full. ${cause.message}`;
       throw new ProverError("no-proof", message, { cause, fault: "machine" });
     });

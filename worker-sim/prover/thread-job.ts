@@ -8,11 +8,11 @@ import type { ProverErrorCode } from "../failures/prover-error.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 import type { WitnessPlan } from "./calculator/witness-plan.ts";
 
-/** Paths of the files of one task. */
+/** The local paths of a task's files. */
 export interface TaskFiles {
-  /** JSON with more private signals. */
+  /** A JSON file with additional private signals. */
   readonly input?: string | undefined;
-  /** A `.wtns` file, which replaces the calculation. */
+  /** A `.wtns` file to use instead of calculating the witness. */
   readonly witness?: string | undefined;
 }
 
@@ -22,7 +22,9 @@ export interface ThreadProof {
 }
 
 export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input" | "max_runtime_ms"> {
-  /** Paths of the files of a registered circuit. Those of built-in circuits are in this project. */
+  /**
+   * The paths of a registered circuit's files. Omitted for built-in circuits, whose files ship with Troika.
+   */
   readonly files?: CircuitFiles;
   /** The registered hash of `files.wasm`. */
   readonly wasm_sha256?: string | undefined;
@@ -37,7 +39,7 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   /** Path of a Noir program, whose witness the thread writes to `witness_file`. */
   readonly noir?: string;
   readonly task_files?: TaskFiles | undefined;
-  /** The public signals that the witness must have; null where any value is right. */
+  /** The public signals that the witness must have. A null value matches anything. */
   readonly expected?: readonly {
     readonly name: string;
     readonly value: string | null;
@@ -47,13 +49,19 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
   readonly witness_file?: string;
   /** If set, the thread only writes the input for a witness command, with all values reduced modulo `order`. */
   readonly signals_file?: { readonly path: string; readonly order: bigint };
-  /** The written witness must fit the zkey. Commands can have keys in other formats. */
+  /**
+   * Checks that the witness matches the zkey before writing it. This is optional, because commands may use
+   * keys in other formats.
+   */
   readonly for_zkey?: true;
   /** If set, the thread only verifies this Groth16 proof on BN254, which rapidsnark has made. */
   readonly to_verify?: ThreadProof;
   /** If set, the thread only loads the key for the built-in prover. */
   readonly load_key?: true;
-  /** snarkjs replaces the built-in prover after a failure. Its reservation covers no further threads, and nothing that outlasts the proof. */
+  /**
+   * Set when snarkjs runs because the built-in prover failed. Its memory reservation doesn't cover extra
+   * threads, or anything cached after the proof.
+   */
   readonly is_fallback?: boolean;
   /** If the job yields no valid proof, its result is `Unproved` with a fingerprint, instead of an error. */
   readonly diagnose?: boolean;
@@ -66,13 +74,16 @@ export interface ThreadJob extends Pick<ProofJob, "circuit" | "task_id" | "input
 export interface ThreadOrder extends ThreadJob {
   /** How many cores snarkjs may use. */
   readonly cores: number;
-  /** Absent if the built-in prover must not be used. */
+  /** The loaded key and helper link for the built-in prover. If omitted, snarkjs generates the proof. */
   readonly built_in?: { readonly key: LoadedKey; readonly helpers: HelpLink } | undefined;
 }
 
 export interface Unproved {
   readonly type: "unproved";
-  /** See fingerprint.ts. It is absent if nothing shows that the witness is wrong. */
+  /**
+   * Identifies how the witness fails to satisfy the key (see fingerprint.ts). Omitted if there is no evidence
+   * that the witness is wrong.
+   */
   readonly fingerprint?: string | undefined;
 }
 
@@ -81,7 +92,10 @@ export type ThreadResult =
   | { readonly type: "written" | "verified" }
   | (ThreadProof & { readonly type: "proved"; readonly duration_ms: number });
 
-/** Errors are values, because they lose their class on the way to the main thread. */
+/**
+ * A proving thread's response. Errors are returned as plain values, because thrown errors lose their class
+ * when they cross threads.
+ */
 export type ThreadAnswer =
   | (ThreadResult & Partial<ProofSizes>)
   | { readonly type: "loaded"; readonly key: LoadedKey }

@@ -1,5 +1,5 @@
-// Proves in worker threads, so that the main thread can send heartbeats, and a crash ends only one proof. Each thread proves one
-// task at a time. Runs only in Node.
+// Runs proofs in worker threads, so that the main thread can keep sending heartbeats, and a crash affects
+// only one proof. Each thread proves one task at a time. Requires Node.
 
 import { setMaxListeners } from "node:events";
 import { circuitsOf } from "../../src/proofs/index.ts";
@@ -16,7 +16,7 @@ import { type BuiltInOptions, startThreads, type Threads } from "./dispatch/thre
 import type { Proved, Prover } from "../contract/prover.ts";
 import { type ProofJob, validSecrets, witnessInput } from "../contract/proof-job.ts";
 
-/** A prover whose circuits change while it runs. */
+/** A prover whose circuits can be added and removed at runtime. */
 export interface OpenProver extends Prover {
   /** Adds a registered circuit, or updates its URLs. */
   add(circuit: RegisteredCircuit): void;
@@ -24,24 +24,30 @@ export interface OpenProver extends Prover {
 }
 
 export interface ThreadProver extends OpenProver, Pick<Threads, "triesBuiltIn"> {
-  /** Only writes the job's `witness_file`, or the `signals_file` from which a command calculates the witness. */
+  /**
+   * Writes the job's `witness_file`, or the `signals_file` from which a command calculates the witness,
+   * without generating a proof.
+   */
   writeWitness(job: ThreadJob, signal: AbortSignal): Promise<void>;
 }
 
 export interface ProverOptions {
-  /** Number of proofs at the same time. More than one for each core is of no use. */
+  /** The number of concurrent proofs. There is no benefit in running more than one per core. */
   readonly threads: number;
-  /** The cores that one proof may use while they are idle; all if absent. */
+  /** How many cores one proof may use if they are idle. Defaults to all cores. */
   readonly cores?: number | undefined;
-  /** Replaces `cores` for the built-in prover and snarkjs, whose threads take the memory of this process. */
+  /** Overrides `cores` for the built-in prover and snarkjs, whose threads use this process's memory. */
   readonly thread_cores?: number | undefined;
-  /** Names of the circuits to prove; all if absent. */
+  /** The names of the built-in circuits to serve. Defaults to all of them. */
   readonly circuits?: readonly string[];
-  /** The cache has the files of registered circuits. Without it, none can be added. */
+  /** Provides the files of registered circuits, which can't be proved without it. */
   readonly cache?: ArtifactCache;
   readonly rapidsnark?: Rapidsnark | undefined;
   readonly built_in?: BuiltInOptions;
-  /** Without it, a wrong witness or a mismatched wasm fails as `no-proof`, and the task is retried. */
+  /**
+   * Enables diagnosis of failed proofs. If omitted, a wrong witness or a mismatched wasm fails as `no-proof`,
+   * and the task is retried.
+   */
   readonly confirmsWrongWitness?: ConfirmsWrongWitness;
   /** Where to write the `log()` output of registered circuits. It contains private values, so only `--try` sets this. */
   readonly logFile?: string;
@@ -76,7 +82,9 @@ export function createProver({
   const programs = new Set<Promise<unknown>>();
   const proveNoir = createNoirProver(run, cores);
 
-  /** Runs a native program so that `close` ends it, and waits until its files are removed. */
+  /**
+   * Runs a native program and tracks it, so that `close` can stop it and wait for its files to be removed.
+   */
   function withProgram<Result>(
     start: (signal: AbortSignal) => Promise<Result>,
     signal: AbortSignal = over.signal,

@@ -1,4 +1,7 @@
-/** What a prover has written to `{output}`: a file, or a folder, which travels as one tar file. All functions throw `ProverError`. */
+/**
+ * Validates the result that a prover wrote to `{output}`. It may be a file, or a directory that is uploaded
+ * as a tar archive. Any problem is thrown as a `ProverError`.
+ */
 
 import { access, constants, lstat } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,7 +15,10 @@ function noResult(wrote: string): ProverError {
   return new ProverError("no-proof", `The prover reported success, but ${wrote}.`);
 }
 
-/** Symbolic links are refused, because they would not survive the removal of the attempt's directory. */
+/**
+ * Checks that `output` is a usable result. Symbolic links are rejected, because they would break when the
+ * attempt's directory is removed.
+ */
 export async function externalResult(output: string, may_be_empty: boolean): Promise<ExternalResult> {
   const found = await lstat(output).catch(() => undefined);
   if (!found?.isFile() && !found?.isDirectory())
@@ -29,7 +35,7 @@ async function bytesIn(folder: string): Promise<number> {
     const shown = `${JSON.stringify(name)} in {output}`;
     if (found.isFile()) bytes += found.size;
     else if (!found.isDirectory()) throw noResult(`${shown} is not a regular file or directory`);
-    // The upload would wait for ever for a file that cannot be read.
+    // Check permissions now, because an unreadable file would stall the upload forever.
     await access(join(folder, name), constants.R_OK).catch(() => {
       throw noResult(`the pool's user has no permission to read ${shown}`);
     });

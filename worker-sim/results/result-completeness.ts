@@ -1,6 +1,9 @@
 /**
- * The evidence that a result is whole: no process of its prover has had it open for writing for a moment, and it has not changed
- * since. Only Linux shows open files, so other systems have the second half alone.
+ * Checks that a prover has finished writing its result, so that the pool doesn't deliver a truncated file.
+ *
+ * We look for two signs of a writer: one of the prover's processes has a result file open for writing, or a
+ * file's size or modification time is still changing. The first check reads /proc, so it works only on Linux.
+ * Other systems rely on the second.
  */
 import type { BigIntStats } from "node:fs";
 import { constants, lstat, readdir, readFile, stat } from "node:fs/promises";
@@ -9,44 +12,50 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { ProverError } from "../failures/prover-error.ts";
 import { namesIn } from "./tar.ts";
 
-/** A moment is longer than the pause of a script between two files. */
+/**
+ * How long a result must go without a writer to count as complete. This is longer than a script normally
+ * pauses between two files.
+ */
 export const MOMENT_MS = 500;
 const POLL_MS = 50;
 
 export interface ExpectedResult {
-  /** The files or folders that the result can consist of. */
+  /** The files or directories that may make up the result. */
   readonly paths: readonly string[];
-  /** The result must be whole at the first look, so a writer gets no time to finish it. */
+  /** Requires the result to be complete at the first check, with no grace period for writers. */
   readonly strict?: boolean | undefined;
-  /** Throws a `ProverError` if there is no result yet. */
+  /** Reads the result. Throws a `ProverError` if there isn't one yet. */
   read(stdout: string): Promise<unknown>;
 }
 
 export interface Watch {
   readonly expected: ExpectedResult;
   readonly stdout: () => string;
-  /** The processes of the prover that run now. */
+  /** Returns the IDs of the prover's running processes. */
   readonly processes: () => readonly number[];
-  /** How long they may go on writing. */
+  /** How long the prover's processes may keep writing. */
   readonly grace_ms: number;
-  /** The prover has said that it is done, so nothing is awaited unless it is seen to write. */
+  /** Whether the prover has explicitly reported that it is done. If so, we wait only if we see it writing. */
   readonly is_announced: boolean;
-  /** Ends the wait. What is then returned means nothing. */
+  /** Returns true to cancel the wait, in which case the returned evidence is meaningless. */
   readonly isMoot?: () => boolean;
 }
 
 export interface Evidence {
-  /** Why the result must not be taken. */
+  /** The reason to reject the result, if any. */
   readonly flaw?: ProverError | undefined;
-  /** The time is over, and the result is still being written. `open`: it has not changed during the whole wait. */
+  /**
+   * Set if the result still had a writer when we stopped waiting. `open` means that it was held open, but
+   * didn't change during the wait.
+   */
   readonly writer?: "open" | "changing";
-  /** A process for which the prover has not waited still runs. */
+  /** Whether the prover left a background process running. */
   readonly left_running?: boolean;
-  /** Whether the first look was not enough. */
+  /** Whether we had to wait for the result. */
   readonly waited: boolean;
-  /** Whether the result has changed since the first look. */
+  /** Whether the result has changed since the first check. */
   readonly changed: boolean;
-  /** Pass it to {@link changeSince}. */
+  /** A snapshot of the result's file metadata, for {@link changeSince} to compare against. */
   readonly state: string;
 }
 
@@ -57,7 +66,10 @@ interface Files {
 
 const idOf = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`;
 
-/** The prover can remove anything while this looks at it. */
+/**
+ * Takes a snapshot of the file metadata under `paths`. It ignores errors, because the prover may delete files
+ * during the scan.
+ */
 async function filesAt(paths: readonly string[]): Promise<Files> {
   const ids = new Set<string>();
   let state = "";
@@ -72,15 +84,18 @@ async function filesAt(paths: readonly string[]): Promise<Files> {
   return { ids, state };
 }
 
-/** A line of proc_pid_maps(5) for a shared mapping that can be written, with its device, inode and path. */
+/** Matches a writable shared mapping in proc_pid_maps(5), and captures its device, inode and path. */
 const WRITABLE_MAPPING = /^\S+ .w.s \S+ (\w+):(\w+) (\d+) +(.*)/gm;
 
-/** Returns the number that `stat` has for a device, as makedev(3) does. */
+/** Returns a device's number as `stat` reports it. Equivalent to makedev(3). */
 function deviceNumber(major: bigint, minor: bigint): bigint {
   return (major << 8n) | (minor & 0xffn) | ((minor >> 8n) << 20n);
 }
 
-/** Files are compared by inode, because links and sandboxes give them other paths. See proc_pid_fdinfo(5). */
+/**
+ * Whether a process has a result file open or mapped for writing. Files are compared by inode, because links
+ * and sandboxes can give them different paths. See proc_pid_fdinfo(5).
+ */
 async function writesTo(pid: number, { ids }: Files): Promise<boolean> {
   const read = (name: string) => readFile(`/proc/${pid}/${name}`, "utf8").catch(() => "");
   async function isResult(path: string): Promise<boolean> {
@@ -97,11 +112,14 @@ async function writesTo(pid: number, { ids }: Files): Promise<boolean> {
     if (ids.has(`${deviceNumber(BigInt(`0x${major}`), BigInt(`0x${minor}`))}:${inode}`)) return true;
     mapped.add(path).add(`/proc/${pid}/root${path}`);
   }
-  // On btrfs and overlayfs, a mapping can name another device than `stat` does.
+  // Also check by path, because on btrfs and overlayfs, a mapping can report a different device from `stat`.
   return (await Promise.all(Array.from(mapped, isResult))).includes(true);
 }
 
-/** A process of another user hides its open files, and so does one that protects its secrets, as ssh-agent does. */
+/**
+ * Whether we are denied access to a process's open files. That happens if it belongs to another user, or
+ * protects its secrets as ssh-agent does.
+ */
 function hidesFiles(pid: number): Promise<boolean> {
   return readdir(`/proc/${pid}/fd`).then(
     () => false,
@@ -130,7 +148,7 @@ function changedAfterSuccess(): ProverError {
   );
 }
 
-/** Waits until the result is whole, or until it is clear that it will not be. */
+/** Waits until the result is complete, or until it is clear that it won't be. */
 export async function evidenceOf(watch: Watch): Promise<Evidence> {
   const { expected, stdout, processes, grace_ms, is_announced, isMoot } = watch;
   const { paths } = expected;
@@ -147,7 +165,8 @@ export async function evidenceOf(watch: Watch): Promise<Evidence> {
     );
     const pids = processes();
     const open = await Promise.all(pids.map((pid) => writesTo(pid, before)));
-    // Such a process may be a writer that pauses, so it gets the whole grace period to end.
+    // A process that we can't inspect may just be pausing between writes, so give it the full grace period to
+    // exit.
     const is_hidden = !is_announced && !is_late && (await Promise.all(pids.map(hidesFiles))).includes(true);
     const after = await filesAt(paths);
     const { state } = after;
@@ -175,7 +194,10 @@ export async function evidenceOf(watch: Watch): Promise<Evidence> {
   }
 }
 
-/** A process can still write when it is told to end. */
+/**
+ * Returns an error if the result has changed since the evidence was collected. A process may still write to
+ * it while shutting down.
+ */
 export async function changeSince(
   { state }: Evidence,
   { paths, strict }: ExpectedResult,

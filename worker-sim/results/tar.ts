@@ -1,6 +1,7 @@
 /**
- * A folder as a tar file that is never written: its bytes are read from the folder's files when an upload asks for them. So a
- * finished result needs no more room on the disk. It has no owners and times, so that equal results are one file in the store.
+ * Presents a directory as a virtual tar archive. Its bytes are read from the directory's files on demand
+ * during an upload, so a finished result needs no extra disk space. Owners and timestamps are zeroed, so that
+ * identical results are deduplicated in the store.
  */
 import { createReadStream, type Stats } from "node:fs";
 import { lstat, readdir } from "node:fs/promises";
@@ -12,7 +13,7 @@ import type { FileSource } from "../../src/client/index.ts";
 const BLOCK_BYTES = 512;
 const END_BYTES = 2 * BLOCK_BYTES;
 
-/** All that is in a folder and below it, each folder before its content. */
+/** Recursively lists a directory's entries as relative paths, with each subdirectory before its contents. */
 export async function namesIn(folder: string): Promise<readonly string[]> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   return entries.map(({ parentPath, name }) => relative(folder, join(parentPath, name))).sort();
@@ -35,7 +36,10 @@ export interface Archive extends FileSource {
   }[];
 }
 
-/** @param folder holds only regular files and folders. Its content is at the top of the archive */
+/**
+ * Creates a virtual archive with the directory's contents at its root. The directory must contain only
+ * regular files and subdirectories.
+ */
 export async function tarOf(folder: string): Promise<Archive> {
   const parts: Archive["parts"][number][] = [];
   let at = 0;

@@ -1,7 +1,8 @@
 /**
- * Opens the envelope of a sealed task. Anyone who has a backup can submit a copy of it, so the envelope states everything that its
- * task may be. A clear value is compared only with what the first task had in the clear: a comparison with a secret would confirm a
- * guess.
+ * Decrypts and validates a sealed task's envelope. Anyone with access to a backup could resubmit a copy of an
+ * envelope, so it specifies exactly which task it is valid for. We compare the task's cleartext values only
+ * with values that were also cleartext in the original task. Comparing them with a secret would let an
+ * attacker confirm a guess.
  */
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
@@ -13,7 +14,10 @@ import { fileExtension, inputObject, shallowJson } from "../../src/proofs/system
 import type { ProofJob } from "../contract/proof-job.ts";
 import { sealedError } from "./failures.ts";
 
-/** The schema is strict, because a field that this version does not know may be one more condition. */
+/**
+ * The envelope's decrypted contents. The schema is strict, because an unknown field may be a restriction that
+ * this version can't enforce.
+ */
 const plainText = z.strictObject({
   circuit: z.string(),
   input: inputObject.nullish(),
@@ -34,7 +38,7 @@ const plainText = z.strictObject({
 type PlainText = z.output<typeof plainText>;
 
 export interface Opened {
-  /** The job has the whole input, and the keys of its files. */
+  /** The job, with its complete input and the decryption keys for its files. */
   readonly job: ProofJob;
   readonly result_to: string | undefined;
 }
@@ -55,7 +59,10 @@ async function read({ recipient, envelope }: Sealed, identities: Identities): Pr
   }
 }
 
-/** Returns `expect` as the router reads it: with the numbers of JavaScript, and without conditions that are null. */
+/**
+ * Normalizes `expect` to match how the router reads it, by using plain JavaScript numbers and dropping null
+ * conditions.
+ */
 function expected(expect: unknown): unknown {
   const plain: unknown = JSON.parse(writeExactJson(expect ?? {}));
   if (typeof plain !== "object" || Array.isArray(plain)) return plain;
@@ -68,7 +75,10 @@ function hashes(files: Readonly<Record<string, object>> | null | undefined): obj
   );
 }
 
-/** @throws {ProverError} */
+/**
+ * Decrypts the envelope, and checks that it was sealed for this task. Throws `ProverError` if either step
+ * fails.
+ */
 export async function openEnvelope(job: ProofJob, sealed: Sealed, identities: Identities): Promise<Opened> {
   const plain = await read(sealed, identities);
   const clear: unknown = job.input_json === undefined ? job.input : parseExactJson(job.input_json);
@@ -78,7 +88,7 @@ export async function openEnvelope(job: ProofJob, sealed: Sealed, identities: Id
   const text = writeExactJson(plain.input ?? {});
   const input: unknown = JSON.parse(text);
   const isRounded = withExactNumbers({ value: input, text }, losesDigits) !== input;
-  // An extension decides how a prover reads the file, so only the envelope's counts.
+  // A file's extension determines how a prover parses it, so we trust only the extension in the envelope.
   const files = Object.entries(job.files ?? {}).map(([name, given]) => {
     const { extension: _, ...file } = { extension: undefined, ...given };
     const { key, extension } = plain.files?.[name] ?? {};

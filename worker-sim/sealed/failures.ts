@@ -1,4 +1,7 @@
-/** What the cluster is told when a sealed task fails. The text depends on nothing but the code, because any other may quote a secret. */
+/**
+ * The messages that we report to the cluster when a sealed task fails. Each is fixed by the error code,
+ * because the original message might contain a secret.
+ */
 import { ProverError, type ProverErrorCode } from "../failures/prover-error.ts";
 
 const REASONS = {

@@ -1,4 +1,4 @@
-/** Decrypts the files of a sealed task and encrypts its result, a piece at a time. */
+/** Decrypts a sealed task's files and encrypts its result, one chunk at a time. */
 import type { Hash } from "node:crypto";
 import { type FileHandle, open, rm, stat, truncate } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,9 +14,11 @@ const FULL_DISK_PAUSES = { first_ms: 1_000, max_ms: 30_000 };
 const PIECE_BYTES = 2 ** 20;
 
 /**
- * Needs no further room on the disk. The plain text is shorter than the encrypted one, so it overwrites only what has been read.
- * @param hash is updated with the plain text before it is written
- * @throws {ProverError} or an error of the disk
+ * Decrypts a file without using extra disk space. The plaintext is shorter than the ciphertext, so it
+ * overwrites only bytes that have already been read.
+ *
+ * @param hash Updated with the plaintext before it is written.
+ * @throws {ProverError} If decryption fails. I/O errors are rethrown unchanged.
  */
 export async function decryptInPlace(
   path: string,
@@ -48,7 +50,10 @@ interface Sealing {
   readonly onFull: () => void;
 }
 
-/** The result may have cost hours, so a full disk is waited out, and `signal` ends only this wait. */
+/**
+ * Retries a write for as long as the disk is full, because the result may have taken hours to compute.
+ * `signal` interrupts only the waits between retries.
+ */
 async function patiently<Result>(write: () => Promise<Result>, { signal, onFull }: Sealing): Promise<Result> {
   for (let failures = 0; ; failures++) {
     try {
@@ -61,12 +66,18 @@ async function patiently<Result>(write: () => Promise<Result>, { signal, onFull 
   }
 }
 
-/** Leaves a file alone that has another name, as in a prover's own cache, or that belongs to another user. */
+/**
+ * Truncates a file to free disk space, unless it belongs to another user or has other hard links, such as one
+ * in a prover's own cache.
+ */
 async function shorten(path: string, size: number): Promise<void> {
   if ((await stat(path)).nlink === 1) await truncate(path, size).catch(() => {});
 }
 
-/** Moves a file, or the tar file of a folder, to `stack` in pieces, the last one first. Returns their sizes in this order. */
+/**
+ * Moves a file, or a directory's tar archive, to `stack` in chunks, starting with the last. Returns the chunk
+ * sizes in that order.
+ */
 async function moveToStack(path: string, stack: FileHandle, sealing: Sealing): Promise<number[]> {
   const from = await open(path, "r");
   try {
@@ -90,7 +101,7 @@ async function moveToStack(path: string, stack: FileHandle, sealing: Sealing): P
   }
 }
 
-/** Takes the pieces off the stack, and so gives them in their first order. */
+/** Pops the chunks off the stack file, which streams them in their original order. */
 async function unstack(stack: FileHandle, path: string, sizes: number[]): Promise<Bytes> {
   const source = await sourceOf(stack, path);
   let end = source.size;
@@ -107,8 +118,9 @@ async function unstack(stack: FileHandle, path: string, sizes: number[]): Promis
 }
 
 /**
- * Returns the path of the encrypted result, which for a folder is that of its tar file. The plain result is used up, so that the
- * disk never holds both. A file can only shrink at its end, and encryption needs its start first: so it goes through a stack.
+ * Encrypts a result file, or a directory as a tar archive, and returns the encrypted file's path. The
+ * plaintext is consumed in the process, so the disk never has to hold both. A file can only be truncated from
+ * the end, but encryption reads from the start, so we first move the chunks to a stack file in reverse order.
  */
 export async function encryptResult(path: string, recipient: string, sealing: Sealing): Promise<string> {
   const [stacked, sealed] = [`${path}.stack`, `${path}.age`];

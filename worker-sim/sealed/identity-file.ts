@@ -1,15 +1,17 @@
-/** The file with the secret keys that open sealed tasks or results. */
+/** Reads the identity file, which contains the secret keys for decrypting sealed tasks or results. */
 import { readFile } from "node:fs/promises";
 import { SettingProblem } from "../../process/problem.ts";
 import { describeError } from "../../process/system-error.ts";
 import { type Identities, parseIdentities } from "../../src/client/age.ts";
 
 /**
- * @param setting the variable or flag that has the path
+ * Reads and parses the secret keys at `path`.
+ *
+ * @param setting The environment variable or flag that supplied the path, for error messages.
  * @throws {SettingProblem}
  */
 export async function readIdentityFile(setting: string, path: string): Promise<Identities> {
-  // The message below would put the key into a log.
+  // Catch a key that was passed instead of a path, because the error message below would leak it to the log.
   if (/AGE-SECRET-KEY-|AGE-PLUGIN-[A-Z0-9-]+-1\w{20}|PRIVATE KEY-----/i.test(path))
     throw new SettingProblem(setting, "must be the path of a file, not the key itself.");
   try {

@@ -1,4 +1,4 @@
-/** Gives a prover the plain input of a sealed task, and lets nothing of it out but the proof. */
+/** Wraps a prover to decrypt sealed tasks for it, and ensures that only the proof is revealed. */
 import { rm } from "node:fs/promises";
 import { SettingProblem } from "../../process/problem.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";
@@ -18,14 +18,17 @@ import { readIdentityFile } from "./identity-file.ts";
 
 export interface Unsealing {
   readonly identities: Identities;
-  /** Whether the log gets the text of a sealed task's failure. */
+  /** Whether to log the full error message when a sealed task fails. */
   readonly logs_errors: boolean;
   readonly isExternal: (circuit: string) => boolean;
-  /** Only a Noir program has one. */
+  /** Returns a circuit's ABI, or undefined if it isn't a Noir program. */
   readonly abiOf?: (circuit: string) => Abi | undefined;
 }
 
-/** @throws {SettingProblem} */
+/**
+ * Loads the pool's secret keys, if a path is configured. Throws `SettingProblem` if the file is invalid or
+ * has too many keys.
+ */
 export async function poolIdentities(path: string | undefined): Promise<Identities> {
   const identities = path ? await readIdentityFile("TROIKA_IDENTITY_FILE", path) : new Map();
   if (identities.size <= RECIPIENTS_MAX) return identities;
@@ -35,7 +38,10 @@ export async function poolIdentities(path: string | undefined): Promise<Identiti
   );
 }
 
-/** The reason for a wait is shown with the task, and can name a URL from the envelope. */
+/**
+ * Replaces stall reasons with generic ones, because they are displayed with the task and could contain a URL
+ * from the envelope.
+ */
 function withoutReasons(turn: Turn): Turn {
   return {
     ...turn,
@@ -44,7 +50,10 @@ function withoutReasons(turn: Turn): Turn {
   };
 }
 
-/** The cluster cannot check a `return` that only the envelope has, and a command or a function may ignore it. */
+/**
+ * Checks a Noir proof against the `return` value in the sealed input. The cluster can't see that value, and a
+ * prover command or function may ignore it.
+ */
 function checkReturn(abi: Abi, { input, input_json }: ProofJob, { public_inputs }: Proved): void {
   try {
     const pinned = pinnedWords(abi, input_json === undefined ? input : parseExactJson(input_json), "input");
@@ -55,7 +64,10 @@ function checkReturn(abi: Abi, { input, input_json }: ProofJob, { public_inputs 
   }
 }
 
-/** Takes the turn of every sealed job itself. Its errors can quote secrets. */
+/**
+ * Adds support for sealed tasks to a prover. The wrapper handles admission (`turn`) for every sealed job
+ * itself. Its errors may contain secrets.
+ */
 export function unsealingProver(
   prover: Prover,
   { identities, isExternal, abiOf }: Unsealing,
@@ -71,7 +83,7 @@ export function unsealingProver(
       }
       const { job: opened, result_to } = await openEnvelope(job, job.sealed, identities);
       if (result_to === undefined && isExternal(job.circuit)) throw sealedError("result-to-missing");
-      // What a prover reports as its progress is read from its output, so it is not passed on.
+      // Don't forward progress, because it is parsed from the prover's output and could reveal private data.
       const { turn, onProgress: _, ...rest } = options;
       const takesTurn = prover.takesTurn?.(opened) === true;
       if (!takesTurn) await turn?.begin();
@@ -92,7 +104,8 @@ export function unsealingProver(
           output: await encryptResult(proved.output, result_to, { signal: rest.signal, onFull }),
         };
       } finally {
-        // A container can leave files that this user cannot remove. That must not cost the result.
+        // A container can leave behind files that we aren't allowed to remove. That isn't worth losing the
+        // result over, so just warn.
         await rm(proved.output, { recursive: true, force: true }).catch(process.emitWarning);
       }
     },

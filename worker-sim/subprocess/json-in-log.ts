@@ -1,6 +1,6 @@
-/** Finds JSON objects, of one line or of many, in output that also has log lines. */
+/** Finds single-line or multiline JSON objects in output that also contains log lines. */
 
-/** Bounds how often a character is looked at. */
+/** The maximum nesting depth, which bounds how often each character is scanned. */
 const LEVELS_MAX = 16;
 const TOKEN = /[{}]|[\s[\],:0-9.eE+-]+|true|false|null|"[^"\\\n]*(?:\\.[^"\\\n]*)*"/y;
 

@@ -1,15 +1,21 @@
-/** The memory of a program with all its processes, sampled from /proc. Other systems than Linux show nothing. */
+/** Measures the total memory of a program's processes by sampling /proc. This works only on Linux. */
 import { readFile, writeFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const FIRST_PAUSE_MS = 10;
 const PAUSE_MS_MAX = 250;
-/** To count shared pages once, the kernel walks all page tables, which takes about a second for 100 GB. */
+/**
+ * The delay between samples, as a multiple of the time that a sample takes. To count shared pages once, the
+ * kernel walks all page tables, which takes about a second per 100 GB.
+ */
 const PAUSE_PER_SAMPLE_TIME = 10;
-/** While one process has so much of the sum, pages that are counted twice do not matter. */
+/** If one process accounts for this fraction of the total, double-counting shared pages is negligible. */
 const DOMINANT_SHARE = 0.95;
 
-/** Returns 0 for a process that has ended. */
+/**
+ * Reads a /proc file, and returns a function that looks up its fields in bytes. Every field is 0 if the
+ * process has exited.
+ */
 async function bytesOf(pid: number, file: "status" | "smaps_rollup"): Promise<(field: string) => number> {
   const text = await readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
   return (field) => 1_024 * Number(new RegExp(`^${field}:\\s*(\\d+) kB`, "m").exec(text)?.[1] ?? 0);
@@ -18,7 +24,7 @@ async function bytesOf(pid: number, file: "status" | "smaps_rollup"): Promise<(f
 const sum = (all: readonly number[]): number => all.reduce((total, bytes) => total + bytes, 0);
 const meters = new Set<MemoryMeter>();
 
-/** The bytes that all commands of this process hold now. */
+/** Returns the total memory, in bytes, currently used by the commands that this process has started. */
 export async function memoryOfCommands(): Promise<number> {
   return sum(await Promise.all(Array.from(meters, async (meter) => (await meter.sample()).now)));
 }
@@ -35,7 +41,10 @@ export class MemoryMeter {
     meters.delete(this);
   }
 
-  /** `peak` also covers what a single process held between two samples. */
+  /**
+   * Measures the program's current memory. `peak` also includes each process's own high-water mark, which
+   * catches spikes between samples.
+   */
   async sample(): Promise<{ readonly now: number; readonly peak: number }> {
     const pids = this.#processes();
     const states = await Promise.all(pids.map((pid) => bytesOf(pid, "status")));
@@ -53,10 +62,13 @@ export class MemoryMeter {
     await Promise.allSettled(this.#processes().map((pid) => writeFile(`/proc/${pid}/clear_refs`, "5")));
   }
 
-  /** Samples until `signal` is aborted. Returns undefined if no process was seen. */
+  /**
+   * Samples until `signal` is aborted, and returns the peak in bytes, or undefined if no process was seen.
+   */
   async peakUntil(signal: AbortSignal): Promise<number | undefined> {
     let peak = 0;
-    // The pauses hardly grow until the program runs, because its guard can take longer to start than a small proof.
+    // Back off very slowly until the program is running, because its guard process can take longer to start
+    // than a small proof takes to run.
     for (
       let pause_ms = FIRST_PAUSE_MS;
       ;
@@ -66,7 +78,8 @@ export class MemoryMeter {
       const sampled = await this.sample();
       peak = Math.max(peak, sampled.peak);
       if (is_last) return peak || undefined;
-      // The bound by size keeps a busy machine, on which every read is slow, from spreading the samples.
+      // Cap the delay based on memory size. Otherwise we would sample too rarely on a busy machine, where
+      // every read is slow.
       const costly_ms = Math.min(PAUSE_PER_SAMPLE_TIME * (performance.now() - began), sampled.now / 1e7);
       await sleep(Math.max(pause_ms, costly_ms), undefined, { signal }).catch(() => {});
     }

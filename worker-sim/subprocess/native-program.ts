@@ -1,4 +1,7 @@
-/** Runs a native prover that ends by itself. It has no guard process like a command, whose start takes as long as a small proof. */
+/**
+ * Runs a native prover that exits when it is done. Unlike a command, it has no guard process, because
+ * starting one takes as long as a small proof.
+ */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -8,23 +11,29 @@ import { createTail } from "./output.ts";
 import { ProverError } from "../failures/prover-error.ts";
 
 export interface NativeProgram {
-  /** Messages call the program by this name. */
+  /** The program's name in error messages. */
   readonly title: string;
   readonly program: string;
   readonly env: NodeJS.ProcessEnv;
-  /** Takes out of the program's errors what must not be shown. */
+  /** Redacts sensitive data from the program's stderr. */
   readonly clean?: (stderr: string) => string;
 }
 
 const STDOUT_LENGTH_MAX = 65_536;
 
-/** A second Ctrl-C ends the pool at once, and a detached program would go on proving. */
+/**
+ * The programs to kill when the pool exits. A second Ctrl-C stops the pool immediately, and detached programs
+ * would otherwise keep running.
+ */
 const running = new Set<number>();
 process.on("exit", () => {
   for (const pid of running) signalGroup(pid, "SIGKILL");
 });
 
-/** Returns the beginning of stdout. Rejects with `ProverError` or an `AbortError`. */
+/**
+ * Runs the program to completion, and returns its stdout, truncated if it is long. Rejects with a
+ * `ProverError` or an `AbortError`.
+ */
 export async function execute(
   { title, program, env, clean = (stderr) => stderr }: NativeProgram,
   args: readonly string[],
@@ -41,7 +50,7 @@ export async function execute(
   try {
     setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL);
   } catch {
-    // The pool has a lower priority already.
+    // This fails if the pool already runs at a lower priority, which the child inherits.
   }
   const tail = createTail(undefined);
   let stdout = "";

@@ -1,9 +1,12 @@
-/** What is kept of a program's output while it streams: the error of its attempt, and a longer excerpt for its operator. */
+/**
+ * Captures bounded parts of a program's output: a short message for the attempt's error, and a longer excerpt
+ * for the operator.
+ */
 import { shortened } from "../../src/state-machine/shortened.ts";
 import { FailureReason } from "../failures/failure-reason.ts";
 
 const MESSAGE_BYTES_MAX = 2_000;
-/** A message of this length reaches the cluster whole. */
+/** Messages up to this length reach the cluster without being truncated. */
 const UNCUT_LENGTH = 900;
 const EXCERPT_END_LENGTH = 32_000;
 
@@ -11,13 +14,21 @@ export type OnProgress = ((share: number) => void) | undefined;
 
 interface Tail {
   take(chunk: string): void;
-  /** Returns a short text whole. Of a longer one, it returns the fatal error and the end, without stack traces. */
+  /**
+   * Returns all of stderr if it is short. Otherwise, returns the fatal error and the last lines, without
+   * stack traces.
+   */
   text(): string;
-  /** Returns the texts that can blame the machine for a job that was answered with this error. */
+  /**
+   * Returns the texts to search for signs of a machine fault when the program responds to a job with `error`.
+   */
   blamingWith(error: string): readonly string[];
 }
 
-/** Reads stderr. Lines like `progress 0.4` are for the coordinator, and are left out. */
+/**
+ * Creates a collector for stderr. Lines such as `progress 0.4` are passed to `onProgress` instead of being
+ * retained.
+ */
 export function createTail(onProgress: OnProgress): Tail {
   const reason = new FailureReason();
   let [start, end, line] = ["", "", ""];
@@ -55,7 +66,7 @@ export function createTail(onProgress: OnProgress): Tail {
 
 function lastBytes(text: string, bytes: number): string {
   const end = Buffer.from(text.trim()).subarray(-bytes);
-  // The cut can be inside a character.
+  // Truncating may have split a multibyte character, so drop its remains.
   return end.toString().replace(/^\uFFFD+/, "");
 }
 
@@ -78,7 +89,10 @@ class Excerpt {
   }
 }
 
-/** Both outputs of one run or job. They can quote inputs, so they must reach neither the cluster nor the log. */
+/**
+ * Excerpts of the stdout and stderr of one run or job. They may contain inputs, so they must never be logged
+ * or sent to the cluster.
+ */
 export class Transcript {
   readonly stdout = new Excerpt();
   readonly stderr = new Excerpt();

@@ -1,12 +1,16 @@
-/** Finds the processes of a program in /proc. Other systems than Linux show only whether its group has one. */
+/**
+ * Finds a program's processes through /proc. On systems other than Linux, we can only tell whether its
+ * process group still exists.
+ */
 import { groupLives } from "../../process/guard.ts";
 import type { Guarded } from "../../process/guarded.ts";
 import { processIds, statOf } from "../../process/proc.ts";
 import { hasMark } from "../machine/orphans.ts";
 
 /**
- * Returns the function that lists those which run now.
- * @param older the processes that ran before the program was started
+ * Returns a function that lists the program's running processes.
+ *
+ * @param older The processes that were already running before the program started.
  */
 export function followProcesses(
   program: Pick<Guarded, "guard" | "group">,
@@ -19,7 +23,8 @@ export function followProcesses(
     const [guard, group] = [program.guard, program.group()];
     if (process.platform !== "linux") return group !== undefined && groupLives(group) ? [group] : [];
     const now = new Map<number, boolean>();
-    // A daemon has lost its parent and its group, and a process with a new environment its mark, so any of them counts.
+    // Any one of these signs is enough, because a daemon loses its parent and process group, and a process
+    // with a fresh environment loses the marker.
     function isOwn(pid: number): boolean {
       const { parent = 0, group: its = 0 } = statOf(pid) ?? {};
       return parent === guard || its === group || now.get(parent) === true || hasMark(pid, mark);

@@ -16,7 +16,11 @@ export interface Result {
   readonly public_inputs: readonly string[];
 }
 
-/** @throws {ProverError} `no-proof` */
+/**
+ * Reads the proof from the command's output files or, if there is no proof file, from its stdout.
+ *
+ * @throws {ProverError} With the code `no-proof`, if the result is missing or malformed.
+ */
 export async function readResult(
   system: string,
   paths: { readonly proof: string; readonly public: string },
@@ -37,7 +41,10 @@ export async function readResult(
   throw noProof("proof.json is not an object, or public.json is not a list of strings");
 }
 
-/** Whether a printed object is a result. Some systems have their results only as files. */
+/**
+ * Whether an object printed to stdout is a result. Always false for proof systems whose results must be
+ * written to a file.
+ */
 export function isPrintedResult(system: string, object: unknown): boolean {
   return !hasResultFile(system) && systemNamed(system)?.output.safeParse(object).success === true;
 }
@@ -49,7 +56,10 @@ function parsed<Schema extends z.ZodType>(schema: Schema, output: unknown): z.ou
   throw noProof(`the output has the wrong format (${issue?.path.join(".") || "object"}: ${issue?.message})`);
 }
 
-/** The last object that is a result. Without one, the last object, so that the error says what it lacks. */
+/**
+ * Returns the last JSON object in stdout that matches the schema. If none does, it returns the last object,
+ * so that the validation error can explain what is missing.
+ */
 function fromStdout(schema: z.ZodType, stdout: string): unknown {
   const objects = [...objectsIn(stdout)];
   const found = objects.findLast((object) => schema.safeParse(object).success) ?? objects.at(-1);
@@ -57,7 +67,10 @@ function fromStdout(schema: z.ZodType, stdout: string): unknown {
   return found;
 }
 
-/** Returns undefined if there is no such file. With `binary`, a file that is not text becomes "0x" and its bytes. */
+/**
+ * Parses a JSON file, or returns undefined if it doesn't exist. If `binary` is set, a non-text file is
+ * returned as a 0x-prefixed hex string.
+ */
 async function readContent(path: string, binary: boolean): Promise<unknown> {
   const file = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return undefined;
@@ -79,7 +92,8 @@ function contentOf(path: string, bytes: Buffer, binary: boolean): unknown {
   try {
     return parseJson(bytes);
   } catch (error) {
-    // rapidsnark pads its JSON with zeros, and no binary file of gnark begins with a bracket.
+    // Treat anything that starts with a bracket as text, because rapidsnark pads its JSON with NUL bytes, and
+    // gnark's binary files never start that way.
     const isText = /^[[{]/.test(bytes.toString("latin1", 0, 1)) || (isUtf8(bytes) && !bytes.includes(0));
     if (binary && !isText) return `0x${bytes.toString("hex")}`;
     if (error instanceof SyntaxError) throw noProof(`${path} is not JSON`);

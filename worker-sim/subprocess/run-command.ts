@@ -1,4 +1,7 @@
-/** Runs the programs of the pool's operator without a shell, watches them, and stops them with everything that they have started. */
+/**
+ * Runs the operator's commands without a shell, enforces their limits, and stops them along with any
+ * processes that they started.
+ */
 import { randomUUID } from "node:crypto";
 import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -20,20 +23,27 @@ import { killOrphansOf, MARK, markOf } from "../machine/orphans.ts";
 import { createTail, type OnProgress, Transcript } from "./output.ts";
 import { followProcesses } from "./program-processes.ts";
 
-/** The limit applies to a proof with its public signals, or to the output of a program. */
+/** The maximum size of a proof with its public signals, or of a program's output. */
 export const RESULT_BYTES_MAX = 4_000_000;
 const DISK_EVERY_MS = 500;
 const LIMIT_EVERY_MS = 5_000;
 /** A timer that fires this late shows that the pool itself was frozen, for example by swapping. */
 const FROZEN_MS = 1_000;
-/** More files than this count as a full disk: to look at them all takes too long. */
+/**
+ * A program with more files than this is treated as exceeding its disk limit, because scanning them all would
+ * take too long.
+ */
 const FILES_MAX = 100_000;
-/** What a command has written is read to its end, unless a process that cannot be found holds the pipe open. */
+/**
+ * How long to wait for a command's output pipes to close after it exits. A process that we couldn't find may
+ * be holding them open.
+ */
 const PIPE_MS = 2_000;
 
 /**
- * Node cannot set the limits of a child, so a shell does that and then becomes the program. Linux ignores the limit if it pipes dumps to a
- * collector, but the filter then leaves the memory out. See core(5).
+ * A command prefix that disables core dumps. Node can't set a child's resource limits, so a shell sets them
+ * and then execs the program. Linux ignores the limit when it pipes dumps to a collector, so we also clear
+ * `coredump_filter` to exclude the process's memory. See core(5).
  */
 const WITHOUT_CORE_DUMP = [
   "/bin/sh",
@@ -44,17 +54,20 @@ const WITHOUT_CORE_DUMP = [
 
 export interface Launch {
   readonly run: readonly [program: string, ...args: string[]];
-  /** The working directory is also the one for temporary files. */
+  /** The working directory, which is also used for temporary files. */
   readonly directory: string;
   readonly env: NodeJS.ProcessEnv;
   readonly grace_ms: number;
-  /** Set it for a program that aborts on a bad input, because a dump would keep that input's secrets. */
+  /**
+   * Disables core dumps. Set it for a program that aborts on a bad input, because a dump would contain that
+   * input's secrets.
+   */
   readonly without_core_dump?: boolean;
   readonly spare?: SpareGuard | undefined;
   readonly spectator?: Spectator | undefined;
 }
 
-/** Shows what happens to a person who tries a command. */
+/** Callbacks that display a command's activity to a user who is trying it out. */
 export interface Spectator {
   started(run: readonly string[]): void;
   asked(job: string): void;
@@ -69,11 +82,14 @@ export interface Launched extends Guarded {
 
 /** A program is stopped when it reaches one of these limits. */
 export interface Limits {
-  /** The limit applies to all directories of the program together. */
+  /** The maximum total size of the program's directories. */
   readonly disk_bytes_max: number;
-  /** The function is called repeatedly, because the limit can change. */
+  /** Returns the time limit in milliseconds. It is polled, because the limit can change. */
   readonly runtimeLimit?: () => number | undefined;
-  /** Whether to measure the program's peak memory, as by default. The samples are much of the pool's work for a short program. */
+  /**
+   * Whether to measure the program's peak memory. Defaults to true. For a short-lived program, sampling is a
+   * large part of the pool's overhead.
+   */
   readonly measures_memory?: boolean;
   /** Stops the program. */
   readonly signal: AbortSignal;
@@ -81,33 +97,39 @@ export interface Limits {
 
 export interface CommandRun extends Launch, Limits {
   readonly onProgress?: OnProgress;
-  /** Absent if the command makes no result. */
+  /** The result to wait for. Omit it if the command doesn't produce one. */
   readonly expected?: ExpectedResult;
 }
 
 export interface Concluded extends Ended {
-  /** Why the result must not be taken, although the program has reported no failure. */
+  /** The reason to reject the result even though the program reported no failure. */
   readonly flaw?: ProverError | undefined;
-  /** What the pool saw of the result when the program reported success. */
+  /** The state of the result files when the program reported success. */
   readonly evidence?: Evidence;
 }
 
 export interface CommandEnded extends Concluded {
   /** Why the command was stopped. */
   readonly stopped?: "timed-out" | "disk-limit" | "aborted";
-  /** The output has at least its first and its last {@link RESULT_BYTES_MAX} bytes. */
+  /**
+   * The command's stdout. If it is very long, the middle is omitted, but at least {@link RESULT_BYTES_MAX}
+   * bytes are kept at each end.
+   */
   readonly stdout: string;
-  /** The part of stderr that says why it failed. */
+  /** The part of stderr that explains the failure. */
   readonly stderr: string;
-  /** If `stderr` is a resident program's answer: the parts of its real stderr that can blame the machine. Clients must not see them. */
+  /**
+   * For a long-running program, `stderr` holds its error response, and this holds the parts of its actual
+   * stderr to search for signs of a machine fault. They must not be shown to clients.
+   */
   readonly private_words?: readonly string[];
-  /** The key that a resident program has named in its failure. */
+  /** The program key that a long-running program reported with its failure. */
   readonly program_vkey?: string;
   readonly transcript: Transcript;
   readonly peak_memory_bytes: number | undefined;
 }
 
-/** Resolves when no process of the command is left. */
+/** Runs a command within its limits, and resolves once all of its processes have exited. */
 export async function runCommand(options: CommandRun): Promise<CommandEnded> {
   const program = launch(options, { stdin: false });
   const { stdout, stderr } = program;
@@ -123,7 +145,10 @@ export async function runCommand(options: CommandRun): Promise<CommandEnded> {
   return { ...result, ...watched, stdout: output(), stderr: tail.text(), transcript };
 }
 
-/** Waits for the program's exit. The processes that it leaves may finish its result before they are ended. */
+/**
+ * Waits for the program to exit. Any background processes that it leaves may finish writing the result before
+ * they are terminated.
+ */
 export async function conclude(
   program: Launched,
   expected: ExpectedResult | undefined,
@@ -131,7 +156,7 @@ export async function conclude(
 ): Promise<Concluded> {
   const { processes, grace_ms } = program;
   if (!(await program.lingering)) return program.ended;
-  // One look misses a process whose parent starts it and ends meanwhile.
+  // Scan twice, because a single scan can miss a child whose parent forks and exits during it.
   const has_left_any = processes().length > 0 || processes().length > 0;
   const evidence =
     expected && (has_left_any || expected.strict)
@@ -140,7 +165,8 @@ export async function conclude(
   program.release();
   const ended = await program.ended;
   if (expected === undefined || evidence === undefined) return ended;
-  // A printed result may still have been in the pipe, so the caller finds out whether there is none.
+  // Leave it to the caller to detect a missing result, because one printed to stdout may still have been in
+  // the pipe when we checked.
   return {
     ...ended,
     evidence,
@@ -148,7 +174,7 @@ export async function conclude(
   };
 }
 
-/** Reads the rest of the output of a program that has ended. */
+/** Reads the remaining output of a program that has exited. */
 export async function drain({ stdout, stderr }: Guarded): Promise<void> {
   await Promise.race([
     Promise.allSettled([finished(stdout), finished(stderr)]),
@@ -158,7 +184,10 @@ export async function drain({ stdout, stderr }: Guarded): Promise<void> {
   stderr.destroy();
 }
 
-/** `ended` resolves when no process of the program is left. */
+/**
+ * Starts a program under a guard process. The returned `ended` resolves once all of its processes have
+ * exited.
+ */
 export function launch(
   { run, directory, env, grace_ms, without_core_dump, spare, spectator }: Launch,
   { stdin }: { readonly stdin: boolean },
@@ -188,14 +217,15 @@ export function launch(
   const memory = new MemoryMeter(processes);
   const ended = guarded.ended.then(async (outcome) => {
     memory.close();
-    // A process that left the group, for example with setsid, still has the mark.
+    // A process that left the process group, for example with setsid, can still be found by its environment
+    // marker.
     await killOrphansOf(mark);
     return outcome;
   });
   return { ...guarded, ended, memory, processes, grace_ms };
 }
 
-/** Waits for `work`, and ends the program when it reaches a limit. */
+/** Waits for `work`, and stops the program if it reaches a limit. */
 export async function withinLimits<Result>(
   program: Launched,
   directories: readonly string[],
@@ -219,7 +249,8 @@ export async function withinLimits<Result>(
   function watchTime(due_at: number): void {
     const now = performance.now();
     const left_ms = began + (runtimeLimit?.() ?? Infinity) - now;
-    // The program may have finished while the pool was frozen, so the pool first gets time to see its result.
+    // If the pool was frozen, the program may have finished in the meantime, so allow time to receive its
+    // result before timing out.
     const wait_ms = now - due_at > FROZEN_MS ? LIMIT_EVERY_MS : Math.min(left_ms, LIMIT_EVERY_MS);
     if (wait_ms <= 0) stop("timed-out");
     else timer = setTimeout(watchTime, wait_ms, now + wait_ms);
@@ -235,7 +266,7 @@ export async function withinLimits<Result>(
   return { result, watched: { ...stopped, peak_memory_bytes: await peak } };
 }
 
-/** Leaves out the middle of a long log. */
+/** Collects a stream's text, omitting the middle if it is very long. */
 function collect(stream: Readable): () => string {
   let [first, older, newer] = ["", "", ""];
   stream.setEncoding("utf8").on("data", (chunk: string) => {
@@ -258,15 +289,18 @@ async function watchDisk(
   }
 }
 
-/** Whether the files in the directories take at most `bytes_max` together. */
+/** Whether the total size of the files in these directories is at most `bytes_max`. */
 async function fits(directories: readonly string[], bytes_max: number): Promise<boolean> {
   let bytes = 0;
   let files = 0;
-  /** A task's file has a second name with its extension, and counts once. */
+  /**
+   * The inodes of hard-linked files that we have already counted. A task's file may have a second link that
+   * includes its extension.
+   */
   const linked = new Set<bigint>();
   const open = [...directories];
   for (let next = open.pop(); next !== undefined; next = open.pop()) {
-    // The command can remove anything while this looks at it.
+    // Ignore errors, because the command may delete files during the scan.
     for (const entry of await readdir(next, { withFileTypes: true }).catch(() => [])) {
       const path = join(next, entry.name);
       if (entry.isDirectory()) open.push(path);

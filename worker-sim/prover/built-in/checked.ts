@@ -1,6 +1,6 @@
-// The entry to the built-in prover in a proving thread. It returns a proof only after the router's verifier has accepted it.
-// A fault of our arithmetic therefore costs time but fails no task. An invalid proof, which would let others test guesses at the
-// witness, never leaves the thread.
+// The built-in prover's entry point in a proving thread. It returns a proof only after checking it with the
+// same verifier that the router uses, so a bug in our arithmetic costs time but can't fail a task. An invalid
+// proof never leaves the thread, because it would let others test guesses about the witness.
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -21,7 +21,7 @@ import { type HelpLink, helpThrough } from "./helpers.ts";
 import { type LoadedKey, loadAnyKey, type ProofSizes, proveUnchecked } from "./protocols.ts";
 
 const VERIFIERS_MAX = 16;
-/** V8 uses these words when the system refuses memory for a buffer or for WebAssembly. */
+/** Matches V8's error messages for a failed buffer or WebAssembly memory allocation. */
 const REFUSED_MEMORY = /allocation failed|(?:could not|cannot) allocate/i;
 
 const loader = readFileSync(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
@@ -66,12 +66,13 @@ export function assertValid(
 }
 
 /**
- * Throws for a damaged file or a lack of memory. Any other error is taken for a bug in our arithmetic and is discarded, because its message
- * could quote an unblinded value, which would leak information about the witness.
+ * Rethrows errors caused by a damaged file or by running out of memory. Any other error is assumed to be a
+ * bug in our arithmetic and is discarded, because its message could contain an unblinded value and leak
+ * information about the witness.
  */
 function dropFault(error: unknown): undefined {
   if (error instanceof BadFile) throw error;
-  // A lack of memory fails the proof, because the fallback to snarkjs would need even more memory.
+  // If we ran out of memory, fail the proof, because falling back to snarkjs would need even more.
   if (error instanceof RangeError && REFUSED_MEMORY.test(error.message))
     throw new ProverError("out-of-memory", "the built-in prover ran out of memory");
   return undefined;
@@ -84,8 +85,10 @@ export async function loadChecked(path: string, header: ProvingKey): Promise<Loa
 }
 
 /**
- * Returns undefined if the proof is invalid, because the witness is wrong or the prover has a fault.
- * @param onProof sees the proof before it is verified, and must keep it in this thread
+ * Generates a proof with the built-in prover, and verifies it. Returns undefined if the proof is invalid,
+ * which means that the witness is wrong or the prover has a bug.
+ *
+ * @param onProof Receives the proof before verification, and must not let it leave this thread.
  * @throws {BadFile | ProverError}
  */
 export async function proveBuiltIn(

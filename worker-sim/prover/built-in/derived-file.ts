@@ -1,8 +1,10 @@
-// The format in which a key's derived points (groth16/derivation.ts) are cached on disk. It contains only what the zkey determines.
+// The file format for caching a key's derived points (groth16/derivation.ts) on disk. The contents depend
+// only on the zkey.
 //
-// The file begins with the number of points of U, Q and K, as 32-bit integers. The doubles and the indexes of each follow, exactly as they are
-// in memory. It ends with the SHA-256 of its own name and of everything before. The name contains the hash of the zkey, so the file of another
-// key counts as damaged.
+// The file starts with the point counts of U, Q and K, as 32-bit integers. Each set's coordinates and indexes
+// follow, exactly as they are laid out in memory. The file ends with a SHA-256 of its own name and all
+// preceding bytes. The name contains the zkey's hash, so a file that belongs to a different key is treated as
+// damaged.
 
 import { createHash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
@@ -13,7 +15,7 @@ import type { DerivedBases } from "../groth16/key.ts";
 
 /** Increase this whenever the layout of a point or the meaning of the derived points changes, including the rule for the shift. */
 export const DERIVED_FORMAT = 1;
-/** The main thread hashes this much at a time, so that it keeps sending heartbeats. */
+/** The file is hashed in chunks of this size, so that the main thread can keep sending heartbeats. */
 const PIECE_BYTES = 2 ** 20;
 const [HEAD_BYTES, HASH_BYTES] = [12, 32];
 const [COORDINATES_BYTES, INDEX_BYTES] = [2 * LIMBS * 8, 4];
@@ -68,8 +70,10 @@ const emptyBases = (count = 0): Bases => ({
 });
 
 /**
- * Reads the points into shared memory. Rejects if the file is missing or unreadable, and with `DamagedFile` if it is damaged.
- * @param expected.bytes the most memory that the points of this key can take
+ * Reads the points into shared memory. Rejects if the file is missing or unreadable, and with `DamagedFile`
+ * if it is corrupt.
+ *
+ * @param expected.bytes The maximum size of this key's derived points.
  */
 export async function readDerived(
   path: string,

@@ -1,4 +1,5 @@
-// The entry point of a helper thread. It runs parts of other threads' proofs, precomputes the points of one MSM, or derives those of a key.
+// The entry point of a helper thread, which runs parts of other threads' proofs, precomputes an MSM's points,
+// or computes a key's derived points.
 
 import { constants, getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
@@ -15,7 +16,10 @@ import { stagesOfWork } from "./protocols.ts";
 
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 
-/** Lowers this thread's scheduling priority on Linux. Other systems have no priority for each thread, so the whole process would slow down. */
+/**
+ * Lowers this thread's scheduling priority on Linux. On other systems, the priority applies to the entire
+ * process, so we leave it alone.
+ */
 function lowerPriority(priority: number): void {
   if (process.platform === "linux" && getPriority() < priority) setPriority(priority);
 }

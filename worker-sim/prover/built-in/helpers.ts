@@ -1,8 +1,10 @@
-// Gives the idle cores of a pool to its running proofs. The pool's main thread owns up to `cores` − 1 helper threads for this.
+// Puts a pool's idle cores to work on its running proofs, using up to `cores` − 1 helper threads that the
+// main thread manages.
 //
-// Each running job counts as one core. While cores are left, a proof offers its work, and helpers join the oldest work that has
-// unclaimed parts. When a new job needs a core, one helper is recalled, and leaves after its current part. A helper is assigned to one
-// job at a time, and receives the buffers of that job only.
+// Each running job occupies one core. If there are spare cores, a proof offers to share its work, and helpers
+// join the oldest proof that still has unclaimed parts. When a new job needs a core, one helper is recalled,
+// and stops after its current part. A helper works on one job at a time, and receives only that job's
+// buffers.
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { Help } from "../common/help.ts";
@@ -12,12 +14,12 @@ import type { DerivationSource } from "../groth16/derivation.ts";
 import { collectAfter } from "../../machine/garbage-collection.ts";
 import type { Work } from "./protocols.ts";
 
-/** After a helper thread has exited during its start, no other is started for this long. */
+/** How long to wait before starting another helper thread after one has died during startup. */
 const START_COOLDOWN_MS = 60_000;
 /** Starting a helper thread takes as long as this many point additions. */
 export const START_ADDITIONS = 500_000;
 
-/** A helper answers each request with one message. */
+/** A request to a helper thread, which responds with exactly one message. */
 export type Request =
   /** Makes a new helper thread allocate its WebAssembly memory. If that fails, the thread exits before any proof depends on it. */
   | { readonly type: "prepare" }
@@ -43,7 +45,7 @@ export interface HelpedJob {
 }
 
 interface Job {
-  /** The latest offer. A PLONK proof makes one for each round. */
+  /** The work that the job most recently offered to helpers. A PLONK proof offers new work in each round. */
   work?: Work | undefined;
 }
 
@@ -78,7 +80,7 @@ export function startHelper(): Worker | undefined {
 
 export class Helpers {
   readonly #cores: number;
-  /** The oldest job comes first. */
+  /** The running jobs, oldest first. */
   readonly #jobs = new Set<Job>();
   readonly #running = sharedInteger();
   readonly #helpers = new Set<Helper>();
@@ -88,7 +90,7 @@ export class Helpers {
     this.#cores = cores;
   }
 
-  /** The number of jobs that have begun and not ended. */
+  /** The number of jobs in progress. */
   get running(): number {
     return this.#jobs.size;
   }

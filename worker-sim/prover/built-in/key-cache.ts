@@ -1,14 +1,16 @@
-// The cache of loaded proving keys, in the pool's main thread. All threads share one copy of a key, and concurrent proofs share one
-// load. A cancelled proof leaves its key loaded.
+// Caches loaded proving keys in the pool's main thread. All threads share one copy of a key, and concurrent
+// proofs load it only once. A key remains loaded even if its proof is canceled.
 //
-// Each running proof has reserved memory, which covers its key (machine/admission-control.ts). Idle keys and precomputed MSM points may take half of the
-// unreserved memory, and are evicted in LRU order. An MSM's points are precomputed once that would have saved as much work as it costs (the
-// ski-rental rule). A thread of the lowest priority computes them, and no proof waits for that.
+// Each running proof has a memory reservation that covers its key (machine/admission-control.ts). Idle keys
+// and precomputed MSM points may use half of the unreserved memory, and are evicted in LRU order. An MSM's
+// points are precomputed once the work that they would have saved equals their cost (the ski-rental rule).
+// That happens on a lowest-priority thread, and never blocks a proof.
 //
-// Derived points (switches.ts) share that half, and are the first to be evicted, because they can be read from the disk again. A running
-// derivation uses the other half. It can take hours, so it is stopped only when the whole unreserved memory is not enough. The same goes for
-// derived points that have no file. A wrong witness must not have that effect, so the fallback to snarkjs leaves their memory alone, and a
-// derivation starts only if the machine can hold both.
+// Derived points (switches.ts) share the same half. They are evicted first, because they can be reloaded from
+// disk. A running derivation uses the other half. It can take hours, so we stop it only when all of the
+// unreserved memory is needed, and the same applies to evicting derived points that weren't saved to disk. A
+// wrong witness must not be able to cause either, so the snarkjs fallback leaves their memory alone, and a
+// derivation starts only if there is enough memory for both it and a fallback.
 
 import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
@@ -62,7 +64,7 @@ export function withoutDerivedPoints(key: LoadedKey): LoadedKey {
   return { ...key, bases: { B, A, C, H } };
 }
 
-/** Returns the arrays that the reservation of a proof covers. */
+/** Returns the key's arrays that are covered by a proof's memory reservation. */
 function arraysOf(key: LoadedKey | undefined): (ArrayBufferView | SharedArrayBuffer)[] {
   if (key === undefined) return [];
   const { bases, ...fields } = withoutDerivedPoints(key);
@@ -88,7 +90,7 @@ function withPrecomputations(
 
 /** Caches proving keys by their file paths. The path of a registered circuit's key contains its hash, so a changed key has a new path. */
 export class KeyCache {
-  /** The least recently used key comes first. */
+  /** The cached keys, least recently used first. */
   readonly #entries = new Map<string, Entry>();
   readonly #uses = new Set<KeyUse>();
   /** The paths of the keys that are being loaded. */
@@ -102,7 +104,7 @@ export class KeyCache {
   constructor(spareBytes: () => number, options: SwitchOptions = {}) {
     this.#spareBytes = spareBytes;
     const holder: KeyHolder = {
-      // The derived points replace the precomputation of H.
+      // Derived points replace H's precomputed points, so that memory counts as available.
       roomForPoints: (path) =>
         this.#room() + (basesOf(this.#entries.get(path)?.key).H?.precomputation?.points.byteLength ?? 0),
       roomForDerivation: (path) => {
@@ -128,8 +130,9 @@ export class KeyCache {
   }
 
   /**
-   * Call this before each job of a proving thread, and `end` after the job. The job's memory reservation leaves less room for the cache, so
-   * this evicts derived points, idle keys and precomputed points until the cache fits again.
+   * Registers a job's use of a key. Call it before each job on a proving thread, and call `end` afterward.
+   * The job's memory reservation shrinks the cache's budget, so this evicts derived points, idle keys and
+   * precomputed points until the cache fits again.
    */
   async begin(path: string | undefined, signal?: AbortSignal): Promise<KeyUse> {
     // Precomputed and derived points cannot be freed while a running proof reads them. So the new job waits while those points exceed the
@@ -199,15 +202,20 @@ export class KeyCache {
     }
   }
 
-  /** Adds up the work that derived points would have saved in a Groth16 proof, and obtains them once they pay. */
+  /**
+   * Records the work that derived points would have saved in a Groth16 proof, and obtains them once the
+   * savings justify the cost.
+   */
   countOnDomain(path: string, counts: Counts): void {
     const key = this.#entries.get(path)?.key;
     if (key !== undefined && !("wires" in key)) this.#switches.count(path, key, counts);
   }
 
   /**
-   * Call this when a proof has failed with the derived points of `spoiled`. They are wrong only if that proof was invalid, and has then
-   * succeeded without them. A crash or a lack of memory can have other causes, so the points then only leave the memory.
+   * Drops the derived points of `spoiled` after a proof that used them has failed. They are known to be wrong
+   * only if the proof was invalid and a retry without them succeeded (`were_invalid`). A crash or an
+   * out-of-memory error may be unrelated, so in that case we evict the points from memory but keep their
+   * file.
    */
   async dropDerived(path: string, spoiled: LoadedKey, circuit: string, were_invalid: boolean): Promise<void> {
     // Another proof may already have dropped them.
@@ -225,7 +233,10 @@ export class KeyCache {
     this.#events.emit("change");
   }
 
-  /** Evicts a key, unless a running job uses it. Such a key stays in memory anyway, so the next proof would load a second copy. */
+  /**
+   * Evicts a key, unless a running job is using it. That key would remain in memory anyway, and evicting it
+   * would only make the next proof load a second copy.
+   */
   forget(path: string): void {
     if (this.#isInUse(path) || !this.#entries.delete(path)) return;
     this.#switches.forget(path);
@@ -252,7 +263,7 @@ export class KeyCache {
   #setDerived(path: string, derived: DerivedBases | undefined): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;
-    // No proof reads the precomputations of the points that the derived points replace.
+    // Drop the precomputed multiples of the points that are being replaced, because no proof will read them.
     const replaced = derived === undefined ? [] : derived.K === undefined ? ["H"] : ["H", "C"];
     const key = withPrecomputations(withoutDerivedPoints(entry.key), (name, { precomputation }) =>
       replaced.includes(name) ? undefined : precomputation,
@@ -288,7 +299,10 @@ export class KeyCache {
     return bytesOf(arrays) + this.#switches.bytesOf("derivation");
   }
 
-  /** Returns the unreserved memory with which `begin` keeps everything costly. That includes what it cannot free at once. */
+  /**
+   * Returns how much memory must remain unreserved so that `begin` doesn't drop anything that is expensive to
+   * recompute. This includes memory that it can't free immediately.
+   */
   #protectedBytes(): number {
     const costly = this.#costlyBytes();
     return costly === 0 ? 0 : costly + this.#bytesInUse() + this.#arrivingBytes();
@@ -319,7 +333,10 @@ export class KeyCache {
     return Math.min(Math.max(0, this.#spareBytes()) / 2 - this.#size(), this.#slack());
   }
 
-  /** Returns the unreserved memory that nothing uses, not even a derivation, or evicted points that a running proof still reads. */
+  /**
+   * Returns the unreserved memory that is entirely unused, after accounting for the cache, a running
+   * derivation, and evicted points that a proof is still reading.
+   */
   #slack(): number {
     const size = this.#size(this.#keysInUse().flatMap(derivedArraysOf));
     return Math.max(0, this.#spareBytes()) - size - this.#switches.bytesOf("derivation");

@@ -1,4 +1,5 @@
-// What differs between the two protocols of the built-in prover. The other files of this folder treat both alike.
+// Abstracts over the built-in prover's two protocols, Groth16 and PLONK, so that the other files in this
+// directory can treat them alike.
 
 import type { VerifyingKey } from "../../../src/proofs/systems/groth16/key.ts";
 import type { ProvingKey } from "../files/binary-files.ts";
@@ -12,20 +13,25 @@ import { type CommitmentWork, commitmentStages } from "../plonk/commitments.ts";
 import { loadPlonkKey, type PlonkKey } from "../plonk/key.ts";
 import { PLONK_MSMS, provePlonk } from "../plonk/prover.ts";
 
-/** Besides its header and its points, a key has arrays and lists of arrays in shared memory, and some small fields. */
+/**
+ * A proving key in memory. In addition to its header and points, it contains arrays and lists of arrays in
+ * shared memory, and a few small fields.
+ */
 export type LoadedKey = Groth16Key | PlonkKey;
 export type Work = Groth16Work | CommitmentWork;
 
-/** What a proof has counted, so that the pool can decide which points to precompute or derive. */
+/**
+ * The MSM sizes measured during a proof, which the pool uses to decide which points to precompute or derive.
+ */
 export interface ProofSizes {
   readonly msm_sizes: readonly MsmSize[];
-  /** Only a Groth16 proof has these. */
+  /** The MSM sizes that the proof would have with derived points. Set only for Groth16. */
   readonly domain_sizes?: DomainSizes;
 }
 
 const isPlonk = (header: ProvingKey): boolean => header.verifying_key.protocol === "plonk";
 
-/** @throws {BadFile} if the file is damaged */
+/** Loads a Groth16 or PLONK proving key. Throws `BadFile` if the file is damaged. */
 export function loadAnyKey(path: string, header: ProvingKey): Promise<LoadedKey> {
   return isPlonk(header) ? loadPlonkKey(path, header) : loadKey(path, header);
 }
@@ -49,7 +55,10 @@ export function proveUnchecked(
 export const stagesOfWork = (work: Work): Stage[] =>
   "powers" in work ? commitmentStages(work) : stagesOf(work);
 
-/** Returns the number of scalars of a proof, by which garbage-collection.ts judges the memory that the proof leaves behind. */
+/**
+ * Returns how many scalars a proof processes. garbage-collection.ts uses this to estimate how much garbage
+ * the proof leaves behind.
+ */
 export function scalarCountOf(header: ProvingKey): number {
   return (isPlonk(header) ? PLONK_MSMS : 1) * header.domain + header.witness_size;
 }

@@ -1,15 +1,18 @@
 // Reads and patches the binary of a circom witness calculator (WebAssembly Core Specification, chapter 5).
 //
-// circom's modular exponentiation does 256 squarings whatever the exponent, and big-integer libraries write `2 ** n` in their inner
-// loops. The patch skips the exponent's leading zero bytes, which only square the number 1. It applies only to a function whose
-// code is known here instruction by instruction.
+// circom's modular exponentiation performs 256 squarings regardless of the exponent, and big-integer
+// libraries use `2 ** n` in their inner loops. The patch skips the exponent's leading zero bytes, which would
+// only square the number 1. It is applied only if the function matches the expected code exactly.
 
 import { HEAD_BYTES, PAGE_BYTES, Reader, SECTION, sized } from "../common/wasm-binary.ts";
 
-/** The field arithmetic comes first in a calculator, so the search ends early. */
+/** A calculator starts with its field arithmetic, so we only need to search the first few functions. */
 const FUNCTIONS_SEARCHED = 64;
 
-/** `start` and `end` enclose the section's length and content. Throws `RangeError` if there is no such section. */
+/**
+ * Finds a section by ID. The range from `start` to `end` covers its length prefix and content. Throws
+ * `RangeError` if there is no such section.
+ */
 function sectionOf(code: Uint8Array, id: number): { start: number; end: number; content: Reader } {
   const file = new Reader(code);
   file.at = HEAD_BYTES;
@@ -28,7 +31,10 @@ function unlessMalformed<Result>(read: () => Result): Result | undefined {
   }
 }
 
-/** The size of the memory that holds all signals. The beginning of the file is enough. Undefined for circom 1, which imports its memory. */
+/**
+ * Returns the initial size of the calculator's memory, which holds all signals. `code` only needs to contain
+ * the start of the file. Returns undefined for circom 1, which imports its memory.
+ */
 export function initialMemoryBytes(code: Uint8Array): number | undefined {
   return unlessMalformed(() => {
     const { content } = sectionOf(code, SECTION.memory);
@@ -44,13 +50,16 @@ const [EQZ, LT_U, GE_U, ADD, SUB, LOAD_BYTE] = [0x45, 0x49, 0x4f, 0x6a, 0x6b, [0
 const instruction = (opcode: number) => (index: number) => [opcode, index];
 const [br, brIf, call] = [instruction(0x0c), instruction(0x0d), instruction(0x10)];
 const [get, set] = [instruction(0x20), instruction(0x21)];
-/** Constants are signed, so 64 and 128 need a second byte. */
+/** Encodes an `i32.const`. The operand is signed, so 64 and 128 need a second byte. */
 const constant = (n: number) => (n < 64 ? [0x41, n] : [0x41, (n & 127) | 128, n >> 7]);
 const LOCALS = Buffer.from([1, 2, 0x7f]);
 /** The address at which the function keeps a copy of the base. */
 const SAVED_BASE = constant(1_696);
 
-/** The code of circom 2.0 to 2.2 for fields of 32 bytes. Its callees have fixed distances from its own index. */
+/**
+ * Returns the exponentiation code that circom 2.0 to 2.2 emits for 32-byte fields. The functions that it
+ * calls are at fixed offsets from its own `index`.
+ */
 function knownExponentiation(index: number): Buffer {
   const [copy, multiply, square, one] = [index - 30, index - 10, index - 9, index - 3];
   const bits = [128, 64, 32, 16, 8, 4, 2, 1].flatMap((bit) => [
@@ -76,7 +85,10 @@ const SKIP_LEADING_ZEROS = Buffer.from(
   ].flat(2),
 );
 
-/** Returns `code` itself unless it has the known exponentiation. */
+/**
+ * Patches the calculator's exponentiation function. Returns `code` unchanged if that function isn't
+ * recognized.
+ */
 export function withFastExponentiation(code: Uint8Array): Uint8Array {
   const patched = unlessMalformed(() => {
     // circom 2 imports only functions, and these take the first indexes.

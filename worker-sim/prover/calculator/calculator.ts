@@ -1,6 +1,7 @@
-// Runs the witness calculator that circom 2 writes with `--wasm`. The runtime in snarkjs compiles it again for each witness,
-// prints what the circuit logs, and quotes values in its errors. Here it is compiled once. Each witness gets a new instance,
-// so that nothing of one task stays in the memory of the next.
+// Runs the witness calculator that circom 2 generates with `--wasm`. We don't use snarkjs's runtime, which
+// recompiles the module for every witness, prints the circuit's logs, and includes values in its errors.
+// Here, the module is compiled once. Each witness uses a fresh instance, so that no data leaks from one task
+// to the next.
 
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { type SignalValues, toElement } from "../../../src/proofs/signal-input.ts";
@@ -15,7 +16,7 @@ import { withFastExponentiation } from "./calculator-code.ts";
 import { copyWitness, type WitnessLocation } from "../recompiler/read-witness.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
 
-/** The types of Node do not declare WebAssembly. */
+/** Declared here because Node's type definitions don't include WebAssembly. */
 declare const WebAssembly: {
   compile(code: Uint8Array): Promise<object>;
   readonly Instance: new (module: object, imports: object) => { readonly exports: Exports };
@@ -23,7 +24,7 @@ declare const WebAssembly: {
   readonly RuntimeError: ErrorConstructor;
 };
 
-/** Field elements go in and out through one place in the memory. */
+/** The calculator's exports. Field elements are passed in and out through a single buffer in its memory. */
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   getSharedRWMemoryStart(): number;
@@ -33,7 +34,7 @@ interface Exports {
   getInputSize(): number;
   /** Early versions of circom 2 do not export this function. */
   getInputSignalSize?(high: number, low: number): number;
-  /** The last input starts the calculation. */
+  /** Sets one input value. Setting the last one starts the calculation. */
   setInputSignal(high: number, low: number, index: number): void;
   getWitness(index: number): void;
   getMessageChar(): number;
@@ -43,7 +44,10 @@ const SIGNAL_NOT_FOUND = 1;
 const ASSERT_FAILED = 4;
 const OUT_OF_MEMORY = 5;
 
-/** The message names templates and lines, and no values. */
+/**
+ * Thrown when the calculation fails for an input. The message contains template names and line numbers, but
+ * no values.
+ */
 export class NoWitness extends Error {}
 class UnknownSignal extends Error {}
 
@@ -52,7 +56,10 @@ type SignalMistake =
   | { readonly type: "length"; readonly name: string; readonly expected: number; readonly found: number }
   | { readonly type: "total"; readonly expected: number; readonly found: number };
 
-/** The input's signals aren't those of the circuit. input-errors.ts turns this into a message for users. */
+/**
+ * Thrown when the input's signals don't match the circuit's. input-errors.ts turns it into a message for
+ * users.
+ */
 export class WrongSignals extends Error {
   readonly mistake: SignalMistake;
   /** The names of the signals in the input. */
@@ -75,14 +82,17 @@ export interface Calculator extends WitnessShape {
   calculate(signals: SignalValues, onLog?: OnLog): Uint8Array;
   /** Like `calculate`, but runs a recompiled version of this calculator. */
   calculateWith(recompiled: Recompiled, signals: SignalValues): Uint8Array;
-  /** Returns a function that says where an input is, and undefined for other names. */
+  /**
+   * Returns a function that looks up an input signal's position by name, or returns undefined if there is no
+   * such input.
+   */
   locator(public_count: number): (name: string) => InputPlace | undefined;
 }
 
 export interface InputPlace {
-  /** The index of its first value among the public signals. Undefined for a private input. */
+  /** The index of the input's first value among the public signals. Undefined for a private input. */
   readonly index: number | undefined;
-  /** Early versions of circom 2 do not tell the number of values. */
+  /** The number of values in the input. Undefined for early versions of circom 2, which don't report it. */
   readonly count: number | undefined;
 }
 
@@ -128,7 +138,10 @@ function instantiate(module: object, onLog?: OnLog) {
   }).exports;
   wasm.init(0);
   let view = new Uint8Array();
-  /** The view is made for each use, because it becomes empty when the memory grows. */
+  /**
+   * Returns a view of the buffer for passing field elements. Growing the memory detaches the view, so it is
+   * recreated as needed.
+   */
   const shared = (): Uint8Array => {
     if (view.length === 0)
       view = new Uint8Array(wasm.memory.buffer, wasm.getSharedRWMemoryStart(), ELEMENT_BYTES);
@@ -142,7 +155,7 @@ function instantiate(module: object, onLog?: OnLog) {
       try {
         wasm.setInputSignal(...hash, index);
       } catch (error) {
-        // The calculation traps, for example, at a division by zero.
+        // The calculator can trap on a bad input, for example by dividing by zero.
         throw error instanceof WebAssembly.RuntimeError ? new NoWitness(error.message) : error;
       }
     },
@@ -196,13 +209,17 @@ function calculate(
   return content;
 }
 
-/** A calculator has no names, only their hashes. So this sets the input to a mark, and looks for that in the witness. */
+/**
+ * Creates a function that locates input signals. A calculator stores only hashes of their names, so we set
+ * the input to a marker value and search the witness for it.
+ */
 function locator(module: object, public_count: number): ReturnType<Calculator["locator"]> {
   const { wasm, set, element } = instantiate(module);
   let marks = 0;
   return (name) => {
     const hash = hashOf(name);
-    // The mark is small, because a circuit with a single input runs now, and may loop as often as its value says.
+    // Keep the marker small. A circuit with a single input runs as soon as it is set, and may use the value
+    // as a loop count.
     const mark = Buffer.from(numberToBytesLE(++marks + 1, ELEMENT_BYTES));
     wasm.init(0);
     try {
@@ -211,7 +228,7 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
       if (error instanceof UnknownSignal) return undefined;
       if (!(error instanceof NoWitness)) throw error;
     }
-    // The search begins at the end, where the inputs are, because an output may be a copy of one.
+    // Search backward, because inputs come after outputs, and an output may be a copy of an input.
     let index = public_count - 1;
     while (index >= 0 && !mark.equals(element(index + 1))) index--;
     return { index: index < 0 ? undefined : index, count: wasm.getInputSignalSize?.(...hash) };
@@ -219,7 +236,9 @@ function locator(module: object, public_count: number): ReturnType<Calculator["l
 }
 
 /**
- * Returns undefined for a calculator of circom 1, which only snarkjs can run.
+ * Compiles a witness calculator. Returns undefined if it comes from circom 1, whose calculators only snarkjs
+ * can run.
+ *
  * @param original Compiles the code exactly as circom wrote it, without our optimizations.
  * @throws {BadFile}
  */

@@ -14,7 +14,11 @@ function listOf(items: readonly string[]): string {
 
 const values = (count: number): string => `${count} ${count === 1 ? "value" : "values"}`;
 
-/** @param inputs The circuit's input list, if it was registered with one. */
+/**
+ * Describes how an input's signals differ from what the circuit expects.
+ *
+ * @param inputs The circuit's input list, if it was registered with one.
+ */
 export function explainSignals(
   circuit: string,
   { mistake, names }: WrongSignals,

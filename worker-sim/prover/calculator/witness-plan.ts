@@ -23,7 +23,7 @@ const FIELDS = {
 type Field = keyof typeof FIELDS;
 
 export interface WitnessPlan {
-  /** Without it, only the original calculator runs. */
+  /** The recompiled calculator. If undefined, only the original runs. */
   readonly recompiled: Recompiled | undefined;
   /** Whether to run both calculators. The proof then uses the original's witness. */
   readonly compare: boolean;
@@ -42,7 +42,7 @@ export function newPlan(recompiled?: Recompiled, compare = false): WitnessPlan {
 export const reported = ({ report }: WitnessPlan, field: Field): number =>
   Atomics.load(report, FIELDS[field]);
 
-/** Older versions of Node can measure only the entire process. */
+/** Returns this thread's CPU time, or the entire process's on older versions of Node. */
 function cpuMs(): number {
   const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage();
   return (user + system) / 1_000;
@@ -71,7 +71,8 @@ export function calculateAsPlanned(
   const digestOf = (run: () => Uint8Array) => hash("sha256", run());
 
   if (!plan.compare) return runChosen();
-  // The proof has reserved memory for only one instance and one witness.
+  // Keep only the first witness's hash and free the rest, because the proof has reserved memory for just one
+  // instance and one witness.
   const digest = digestOf(runChosen);
   collectNow();
   try {

@@ -1,5 +1,5 @@
-// Estimates the cost of multi-scalar multiplications (MSMs) in additions of points.
-// This file loads no arithmetic, so the pool's main thread can use it.
+// Estimates the cost of multi-scalar multiplications (MSMs), measured in point additions. This file doesn't
+// load the arithmetic code, so the pool's main thread can use it.
 
 import { LIMBS, range } from "./limbs.ts";
 
@@ -11,9 +11,12 @@ export type MsmSize = readonly [bases: string, size: number];
 
 /** Scalars are below 2^254, and Booth's recoding needs one more bit, which is 0. */
 export const BITS = 255;
-/** An addition in G2 takes as long as this many in G1. */
+/** The cost of a G2 addition, relative to a G1 addition. */
 export const G2_COST = 2.5;
-/** Larger precomputations save little, because their buckets no longer fit the processor's cache. */
+/**
+ * The size limit for precomputed points. Larger tables save little, because their buckets no longer fit in
+ * the CPU cache.
+ */
 export const PRECOMPUTATION_BYTES_MAX = 300e6;
 const WIDTHS = range(14).map((i) => i + 4);
 
@@ -34,8 +37,9 @@ export function bestWidth(size: number, is_precomputed: boolean): number {
 }
 
 /**
- * Estimates an MSM of a frequently used key, whose points are precomputed unless they are too many. Scalars too small to count in `size` take
- * one addition unless they are 0, and the estimate assumes that half are 0.
+ * Estimates the cost of an MSM for a frequently used key, whose points are precomputed unless there are too
+ * many. Scalars too small to count toward `size` take one addition unless they are 0, and we assume that half
+ * are 0.
  */
 export function cheapestAdditions(size: number, points: number, degree = 1): number {
   const bytes = windowsOf(bestWidth(size, true)) * points * 2 * degree * LIMBS * 8;

@@ -2,7 +2,7 @@
 
 import { type Progress, runNextPart, type Stage, waitForParts } from "./stages.ts";
 
-/** What the main thread needs to know about the work of any protocol. */
+/** The protocol-independent fields that the main thread needs in order to assign helpers to a proof. */
 export interface SharedWork {
   readonly threads_max: number;
   /** The number of scalars in the work's own buffers, which tells a thread when to collect its garbage. */
@@ -14,14 +14,19 @@ export interface SharedWork {
 export interface Help<Work extends SharedWork> {
   /** Returns this proof's current share of the pool's cores, including the core of the calling thread. */
   cores(): number;
-  /** Lets helpers join the work, now or whenever cores become idle. A proof offers further work only after this work has ended. */
+  /**
+   * Lets helpers join the work, now or whenever cores become idle. A proof may offer more work only after
+   * this work has finished.
+   */
   offer(work: Work): void;
 }
 
 /**
- * Runs all parts that no helper thread claims, so the work needs no helper to finish. Returns false if a helper has died and left its part
- * incomplete. Neither the arithmetic nor the witness is then at fault, so the caller repeats the work without helpers.
- * @param meanwhile is a job that only this thread can do. It runs first, while helpers begin the work.
+ * Runs every part that no helper thread claims, so the work finishes even without helpers. Returns false if a
+ * helper died and left its part incomplete. That isn't the fault of the arithmetic or the witness, so the
+ * caller should redo the work without helpers.
+ *
+ * @param meanwhile Work that only this thread can do. It runs first, while the helpers get started.
  */
 export function runWithHelp<Work extends SharedWork>(
   work: Work,

@@ -1,10 +1,17 @@
-// Which proving keys the built-in prover accepts. This file loads no arithmetic, so the main thread and the command line can use it.
+// Determines which proving keys the built-in prover accepts. This file doesn't load the arithmetic code, so
+// the main thread and the CLI can use it.
 
 import type { ProvingKey } from "../files/binary-files.ts";
 
-/** Groth16's FFT reduces its values lazily, so they grow in each round. A larger domain would make its floating-point products inexact (groth16/fft.ts). */
+/**
+ * The maximum domain size for Groth16. The FFT reduces lazily, so its values grow in each round, and a larger
+ * domain would make its floating-point products inexact (groth16/fft.ts).
+ */
 export const DOMAIN_MAX = 2 ** 23;
-/** A PLONK key of this many gates takes 2.3 GB when it is loaded, and so does each proof. Larger keys are untested. */
+/**
+ * The maximum number of PLONK gates. At this size, the loaded key and each proof use 2.3 GB apiece. Larger
+ * keys are untested.
+ */
 export const GATES_MAX = 2 ** 20;
 /**
  * A Groth16 key of this size has fewer than 2^31 words of 32 bits, so every index into its constraints, points and scalars fits a signed 32-bit

@@ -1,18 +1,24 @@
-// Cuts MSMs into parts for threads. All costs are counted in additions of points of G1.
+// Splits MSMs into parts that threads can run in parallel. All costs are measured in G1 point additions.
 //
-// Splitting an MSM by its Pippenger windows is nearly free, so a large MSM is split that way even for one thread. Cores that become idle
-// during the proof can then join it. Splitting by points makes each slice of points pay for its own bucket reduction, so that is done only
-// for threads that are idle now.
+// Splitting an MSM by its Pippenger windows is nearly free, so we do that to a large MSM even for a single
+// thread. Cores that become idle during the proof can then join in. Splitting by points costs an extra bucket
+// reduction per slice, so we do that only for threads that are already idle.
 
 import { additions, bestWidth, G2_COST, windowsOf } from "./costs.ts";
 import { range } from "./limbs.ts";
 import type { Bases, MsmPart } from "./msm.ts";
 
-/** The least work, in G1 additions, that justifies another thread. Waking a thread takes longer than less work would. */
+/**
+ * The minimum work, in G1 additions, that justifies another thread. Below this, waking the thread takes
+ * longer than the work itself.
+ */
 const THREAD_COST_MIN = 15_000;
 /** The MSMs are split into about this many units of work for each thread. More units balance the load better, but each has a fixed overhead. */
 const PARTS_PER_THREAD = 3;
-/** The target limit for one unit of work, in G1 additions, which take about 0.1 s. A helper thread can give up its core only between units. */
+/**
+ * The target maximum for a unit of work, in G1 additions (about 0.1 s). A helper thread can give up its core
+ * only between units.
+ */
 const PART_COST_MAX = 500_000;
 
 export interface Msm<Name> {

@@ -1,11 +1,11 @@
-// Long lists of points of G1 that change in place, and their addition in the batches of curve.ts.
+// Large, mutable lists of G1 points, with batched addition based on curve.ts.
 
 import { groupOf } from "./buckets.ts";
 import { BATCH } from "./curve.ts";
 import { LIMBS } from "./limbs.ts";
 import { type Bases, sharedArray } from "./msm.ts";
 
-/** The doubles of one point. */
+/** The number of doubles in one point. */
 export const POINT_DOUBLES = 2 * LIMBS;
 
 /** Copies a point between two arrays, and negates it if `sign` is −1. `to` and `from` are indexes of doubles. */
@@ -22,11 +22,11 @@ export function movePoint(
   }
 }
 
-/** A new list contains only the point at infinity. */
+/** A fixed-length list of G1 points, all of which start as the point at infinity. */
 export class PointList {
   readonly length: number;
   readonly doubles: Float64Array;
-  /** An entry is 0 for the point at infinity, whose doubles mean nothing. */
+  /** Holds 1 for each finite point, and 0 for each point at infinity, whose coordinates are meaningless. */
   readonly finite: Uint8Array;
 
   constructor(length: number) {
@@ -35,7 +35,7 @@ export class PointList {
     this.finite = new Uint8Array(length);
   }
 
-  /** Puts each point at the index of its scalar. */
+  /** Creates a list from an MSM's points, placing each at the index of its scalar. */
   static from({ points, indexes }: Bases, length: number): PointList {
     const list = new PointList(length);
     for (const [i, index] of indexes.entries()) list.set(index, points, i * POINT_DOUBLES);

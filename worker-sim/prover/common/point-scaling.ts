@@ -1,8 +1,9 @@
-// Multiplies each point of a list by a scalar of its own, with the batched affine additions of curve.ts.
+// Multiplies each point in a list by its own scalar, using the batched affine additions of curve.ts.
 //
-// The map (x, y) → (β·x, y), where β³ = 1, multiplies a point of G1 by a cube root λ of unity. A scalar is split as k = k0 + k1·λ, with two
-// halves of 127 bits that share their doublings (Gallant, Lambert and Vanstone 2001). Each half is written in the non-adjacent form of width 5,
-// whose digits are 0, or odd and below 16 in magnitude. The running time depends on the scalars, which must therefore be public.
+// The map (x, y) → (β·x, y), where β³ = 1, multiplies a G1 point by a cube root of unity λ. We split a scalar
+// as k = k0 + k1·λ, into two 127-bit halves that share their doublings (Gallant, Lambert and Vanstone 2001).
+// Each half is written in width-5 non-adjacent form, whose digits are either 0, or odd and below 16 in
+// magnitude. The running time depends on the scalars, so they must be public.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { groupOf } from "./buckets.ts";
@@ -13,12 +14,15 @@ const { ORDER } = bn254.fields.Fr;
 const WIDTH = 5;
 /** A point's table contains its odd multiples up to 15, and then their images under the endomorphism. */
 const MULTIPLES = 2 ** (WIDTH - 2);
-/** A half is below 2^127, and its non-adjacent form can have one more digit. */
+/** Each half of a scalar is below 2^127, and its non-adjacent form can need one extra digit. */
 const DIGITS = 128;
 /** (SHORT, −LONG) and (LONG + SHORT, SHORT) are a basis of the pairs (k0, k1) with k0 + k1·λ = 0. */
 const [SHORT, LONG] = [2n * X + 1n, 6n * X * X + 2n * X];
 
-/** Splits a scalar by subtracting the nearest pair of that lattice. A scalar near 0 or near the group's order has a second half of 0. */
+/**
+ * Splits a scalar into (k0, k1) by subtracting the nearest point of the lattice above. For a scalar near 0 or
+ * near the group order, k1 is 0.
+ */
 function halvesOf(scalar: bigint): readonly bigint[] {
   const nearest = (factor: bigint) => (2n * scalar * factor + ORDER) / (2n * ORDER);
   const [first, second] = [nearest(SHORT), nearest(LONG)];
@@ -55,7 +59,7 @@ class Batch {
   readonly #digits = new Int8Array(2 * DIGITS * BATCH);
   /** An entry is 0 while that point's running sum is infinity. */
   readonly #finite = new Uint8Array(BATCH);
-  /** For each pair of the next additions, the position of its point in this batch. */
+  /** For each queued addition, the position within this batch of the point that it belongs to. */
   readonly #owners = new Int32Array(BATCH);
   #count = 0;
   #pairs = 0;
@@ -139,7 +143,7 @@ class Batch {
         this.#list.doubles,
         (this.#indexes[i] ?? 0) * POINT_DOUBLES,
       );
-    // The place of the running sum holds twice the point for now.
+    // Temporarily use the running sum's entry to hold the doubled point.
     const twice = 2 * MULTIPLES;
     copyEntry(twice, 0);
     if (this.#multiples > 1) group.addPairs(pairEntries(twice, twice), true);
@@ -158,7 +162,7 @@ class Batch {
     if (this.#pairs > 0) this.#group.addPairs(this.#takePairs(), true);
   }
 
-  /** Adds to each running sum the entry of its table that digit `d` of its scalar selects. */
+  /** Adds to each running sum the table entry selected by digit `d` of its scalar. */
   #addDigits(d: number): void {
     const { doubles, vanished } = this.#group;
     for (let i = 0; i < this.#count; i++) {
@@ -182,7 +186,7 @@ class Batch {
 /** Multiplies the points in place. `scalarOf` is called once for each index, in order, and must return a reduced scalar. */
 export function scale(list: PointList, scalarOf: (index: number) => bigint): void {
   const batch = new Batch(list);
-  // In an FFT, long runs of points have the same scalar.
+  // Cache the last scalar's digits, because long runs of points share the same scalar in an FFT.
   let [latest, digits] = [1n, digitsOf(1n)];
   for (let index = 0; index < list.length; index++) {
     const scalar = scalarOf(index);

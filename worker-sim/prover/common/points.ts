@@ -1,4 +1,4 @@
-// Turns the partial results of an MSM into one point of the library mcl.
+// Combines the partial results of an MSM into a single mcl point.
 
 import type { Fp, G1, G2 } from "mcl-wasm";
 import { isBlank, WORDS } from "./limbs.ts";
@@ -39,8 +39,8 @@ export function g2([x0 = one(), x1 = one(), y0 = one(), y1 = one()]: readonly Fp
 }
 
 /**
- * Each partial result is a list of points with `length` numbers each, in which point i counts 2^(first_bit + i) times. The points are
- * grouped by that exponent, and combined by double-and-add.
+ * Sums an MSM's partial results. Each is a list of points with `length` coordinates, where point i has the
+ * weight 2^(first_bit + i). The points are grouped by that exponent, and combined by double-and-add.
  */
 function total<Point extends G1 | G2>(
   results: readonly BitSums[],

@@ -1,4 +1,4 @@
-// Reads the points of a key, and a witness, into memory that all threads share.
+// Reads witnesses and a key's points into memory that all threads share.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -15,7 +15,10 @@ const { Fp, Fp2, Fr } = bn254.fields;
 export const bytesOf = (words: Uint32Array, at = 0, count = words.length): Uint8Array =>
   new Uint8Array(words.buffer, words.byteOffset + 4 * at, 4 * count);
 
-/** Checks a rejected point again with the library noble, so that a fault of our arithmetic is not reported as a damaged key. */
+/**
+ * Rechecks a rejected point with the noble library, so that a bug in our arithmetic isn't reported as a
+ * damaged key.
+ */
 function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
   const [a = 0n, b = 0n, c = 0n, d = 0n] = range(2 * degree).map((n) =>
     Fp.div(bytesToNumberLE(bytesOf(words, (2 * degree * index + n) * WORDS, WORDS)), Fp.create(1n << 256n)),
@@ -26,8 +29,10 @@ function isOnCurve(words: Uint32Array, index: number, degree: Degree): boolean {
 }
 
 /**
- * @param first_index the index of the first point's scalar
- * @throws {BadFile} if a point is not on the curve
+ * Reads and validates the points in one section of a zkey.
+ *
+ * @param first_index The index of the first point's scalar.
+ * @throws {BadFile} If a point is not on the curve.
  */
 export async function readBases(
   sections: Sections,

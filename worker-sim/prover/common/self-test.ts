@@ -1,12 +1,12 @@
-// Checks one field multiplication when the pool starts. The built-in prover needs relaxed SIMD in Node, and a processor whose
-// multiply-add is fused, which means that it rounds only once.
+// Checks one field multiplication when the pool starts. The built-in prover requires relaxed SIMD support in
+// Node, and a CPU with a fused multiply-add, which rounds only once.
 
 import { setFlagsFromString } from "node:v8";
 import { bn254 } from "@noble/curves/bn254.js";
 import { Field, R } from "./field.ts";
 import { isZero, LANES, laneAt, range, writeVector } from "./limbs.ts";
 
-/** Returns the reason if the built-in prover cannot run here. */
+/** Returns the reason why the built-in prover can't run on this machine, or undefined if it can. */
 export function selfTest(): string | undefined {
   const { Fr } = bn254.fields;
   const field = new Field(Fr.ORDER);

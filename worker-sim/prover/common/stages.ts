@@ -10,7 +10,9 @@
 
 export interface Stage {
   readonly parts: number;
-  /** The parts of one stage write to disjoint places, and none reads what another writes. */
+  /**
+   * Runs one part. The parts of a stage must write to disjoint memory, and must not read each other's output.
+   */
   run(part: number): void;
 }
 
@@ -21,7 +23,10 @@ export interface Progress {
 }
 
 const [CLAIMED, FINISHED] = [0, 1];
-/** The counter FINISHED is set to this value to abandon the work. It is so low that threads which still finish a part leave it negative. */
+/**
+ * Setting the FINISHED counter to this value cancels the work. It is low enough to remain negative even if
+ * running threads still increment it.
+ */
 const ABANDONED = -(2 ** 30);
 
 export function createProgress(stages: readonly Stage[]): Progress {

@@ -17,7 +17,7 @@ export const SECTION = {
 export const HEAD_BYTES = 8;
 export const PAGE_BYTES = 65_536;
 
-/** Throws `RangeError` at the end of its bytes. */
+/** A cursor over a module's bytes. Reading past the end throws `RangeError`. */
 export class Reader {
   at = 0;
   readonly bytes: Buffer;

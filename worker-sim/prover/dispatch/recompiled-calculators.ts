@@ -33,21 +33,24 @@ const FAILED_TASKS_MAX = 10_000;
 const THREAD = { bytes: 80e6, fileCopies: 8 };
 
 export interface RecompileOptions {
-  /** A recompiled calculator has matched the original for the first time, and is now in use. */
+  /** Called when a recompiled calculator first matches the original and goes into use. */
   readonly onRecompiled?: (circuit: string) => void;
-  /** A recompiled calculator has disagreed with the original, and won't be used again. */
+  /** Called when a recompiled calculator disagrees with the original. It won't be used again. */
   readonly onMiscompiled?: (circuit: string) => void;
   readonly onUnrecognized?: (circuit: string, reason: string) => void;
-  /** Tests override these two. */
+  /** This option and `recompile` exist so that tests can override them. */
   readonly recompileAfterMs?: number | undefined;
   readonly recompile?: typeof recompileInBackground;
 }
 
-/** Both amounts are what remains after `RecompiledCalculators.bytes`. */
+/** Reports the memory left for recompiling, after subtracting `RecompiledCalculators.bytes`. */
 export interface MemoryBudget {
-  /** Returns the memory that nothing uses. */
+  /** Returns the amount of unused memory. */
   freeBytes(): number;
-  /** Also counts caches that are cheap to rebuild as free. It is negative if we have to release memory. */
+  /**
+   * Like `freeBytes`, but also includes caches that are cheap to rebuild. A negative result means that we
+   * must release memory.
+   */
   availableBytes(): number;
 }
 
@@ -58,9 +61,9 @@ interface Entry {
   readonly zkey: string;
   /** The CPU time that the original has taken since the last attempt to recompile it. */
   spentMs: number;
-  /** The original's slowest witness. */
+  /** The longest time that the original calculator has taken for a witness. */
   slowestMs: number;
-  /** The slowest job, including its proof. */
+  /** The longest time that a job has taken, including its proof. */
   slowestJobMs: number;
   recompiled: Recompiled | undefined;
   /** Whether `recompiled` has matched the original at least once. */
@@ -77,7 +80,10 @@ function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): bo
   return state === STATE.calculated && reported(failed, "checksum") !== reported(rerun, "checksum");
 }
 
-/** Counts ticks instead of reading a clock, so that a suspended machine doesn't look like a hang. */
+/**
+ * Returns a signal that aborts if calculating the witness takes longer than `limitMs`. It counts timer ticks
+ * instead of reading a clock, so that a suspended machine doesn't look like a hang.
+ */
 function startWatchdog(plan: WitnessPlan, limitMs: number): { signal: AbortSignal; stop(): void } {
   const hang = new AbortController();
   let ticks = 0;
@@ -90,9 +96,12 @@ function startWatchdog(plan: WitnessPlan, limitMs: number): { signal: AbortSigna
 export class RecompiledCalculators {
   readonly #memory: MemoryBudget;
   readonly #options: RecompileOptions;
-  /** By the path of the wasm, least recently used first. A registered file's path contains its hash. */
+  /** Keyed by the wasm's path, least recently used first. A registered file's path contains its hash. */
   readonly #entries = new Map<string, Entry>();
-  /** The paths of the calculators that are unrecognized or have disagreed. */
+  /**
+   * The paths of calculators that the recompiler doesn't recognize, or whose recompiled version disagreed
+   * with the original.
+   */
   readonly #excluded = new Set<string>();
   /** Later attempts at these tasks use the original, because a rerun may not fit in their time limit. */
   readonly #failedTasks = new Set<string>();
@@ -116,7 +125,10 @@ export class RecompiledCalculators {
     return bytes;
   }
 
-  /** Runs a job through `prove`, which must verify its proof. Any failure is that of the original calculator. */
+  /**
+   * Runs a job through `prove`, which must verify its proof. A job that fails with the recompiled calculator
+   * is rerun with the original.
+   */
   async run<Answer extends ThreadAnswer>(
     job: ThreadJob,
     signal: AbortSignal | undefined,
@@ -155,7 +167,10 @@ export class RecompiledCalculators {
     });
   }
 
-  /** Releases memory that proofs have reserved since the last call. */
+  /**
+   * Cancels a build and evicts recompiled calculators as needed, to free memory that proofs have reserved
+   * since the last call.
+   */
   shrink(): void {
     if (this.#memory.availableBytes() < 0) this.#build?.abort.abort();
     for (const entry of this.#entries.values())
@@ -228,7 +243,8 @@ export class RecompiledCalculators {
       const bytes = THREAD.bytes + THREAD.fileCopies * (await stat(entry.wasm)).size;
       if (bytes > this.#memory.freeBytes()) return;
       build.bytes = bytes;
-      // If this attempt fails, further witnesses have to justify the next one.
+      // Reset the counter, so that a failed build is retried only after more witnesses have justified its
+      // cost.
       entry.spentMs = 0;
       const response = await recompile(entry.wasm, build.abort.signal);
       if (response === undefined || "module" in response) entry.recompiled = response;

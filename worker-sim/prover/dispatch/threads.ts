@@ -1,8 +1,10 @@
-// The proving threads of a pool. Each does one job at a time, so that a crash or a cancellation ends only this job.
+// Manages a pool's proving threads. Each runs one job at a time, so that a crash or a cancellation affects
+// only that job.
 //
-// The built-in prover gets idle cores from the helper threads of built-in/helpers.ts, whichever thread it runs on. snarkjs starts threads
-// of its own, one for each core and curve. To bound their number, only the first proving thread lets it do so, and only while there are
-// fewer jobs than cores. Jobs therefore go to the first thread whenever it is free.
+// On any thread, the built-in prover can use idle cores through the helpers in built-in/helpers.ts. snarkjs
+// starts its own threads instead, one per core and curve. To limit their number, we allow that only on the
+// first proving thread, and only while there are fewer jobs than cores. Jobs therefore go to the first thread
+// whenever it is free.
 
 import { EventEmitter, once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -20,7 +22,10 @@ import type { ThreadAnswer, ThreadJob, ThreadOrder } from "../thread-job.ts";
 export type Threads = Dispatcher;
 
 export interface BuiltInOptions extends DispatchOptions {
-  /** The built-in prover uses AVX2 where it can. This sets a flag of V8 for the whole process, for good. */
+  /**
+   * Lets the built-in prover use AVX2 where it is supported. This permanently sets a V8 flag for the entire
+   * process.
+   */
   readonly avx2?: boolean;
   readonly onUnusable?: (reason: string) => void;
 }
@@ -31,7 +36,7 @@ function startGroup(size: number) {
     minThreads: size,
     maxThreads: size,
     concurrentTasksPerWorker: 1,
-    // An idle thread must hear when it should collect its garbage.
+    // Keep idle threads' event loops running, so that they receive requests to collect garbage.
     atomics: "disabled",
   });
   return { pool, free: size };
@@ -42,14 +47,17 @@ export function startThreads(
   cores: number = usableCores(),
   options: BuiltInOptions = {},
 ): Threads {
-  // When threads end, Node 24 can free code of WebAssembly twice, and crash (nodejs/node#66366). Code still goes with its module.
+  // Node 24 can double-free WebAssembly code and crash when threads exit (nodejs/node#66366). With code GC
+  // disabled, code is still freed along with its module.
   setFlagsFromString("--no-wasm-code-gc");
-  // When memory is short, V8 13 drops code and compiles it again. The old code would then stay, at 2 MB for each shortage.
+  // Under memory pressure, V8 13 flushes code and recompiles it. With code GC disabled, the old code would
+  // leak, at 2 MB each time.
   if (Number.parseInt(process.versions.v8, 10) >= 13) setFlagsFromString("--no-flush-liftoff-code");
   if (!options.off && options.avx2) enableAvx2();
   const unusable = options.off ? undefined : selfTest();
   if (unusable !== undefined) options.onUnusable?.(unusable);
-  // Each thread and helper pipes its output into these streams, and Node would take so many listeners for a leak.
+  // Every thread and helper pipes its output to these streams, which would trigger Node's listener leak
+  // warning.
   for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0);
   const groups = [1, count - 1].filter((size) => size > 0).map(startGroup);
   const helpers = new Helpers(cores);
@@ -57,7 +65,7 @@ export function startThreads(
   let closed = false;
   const wasClosed = () => new DOMException("the prover was closed", "AbortError");
 
-  /** Waits for a thread, and gives it one job. */
+  /** Waits for a free thread, and runs the job on it. */
   async function runOnThread(
     job: ThreadJob,
     key: LoadedKey | undefined,

@@ -1,4 +1,4 @@
-/** The results of a task's parents, which its prover gets as files. */
+/** Fetches the results of a task's parents, which its prover receives as files. */
 
 import { writeFile } from "node:fs/promises";
 import type { StoredFile } from "../../../src/api/files.ts";
@@ -8,14 +8,17 @@ import type { Store } from "../../artifacts/stored.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 
-/** The job with its parents among its files. */
+/** Returns the job with its parents' results added to `files`. */
 export function withParentFiles(job: ProofJob & { readonly after?: Parents | undefined }): ProofJob {
   if (job.after === undefined) return job;
   const results = Object.entries(job.after).map(([name, parent]) => [name, { parent }]);
   return { ...job, files: { ...job.files, ...Object.fromEntries(results) } };
 }
 
-/** Writes a verified proof to `path`. An external result is returned, to be downloaded like any other file. Throws `ProverError`. */
+/**
+ * Fetches a parent task's result. A verified proof is written to `path`. For an external result, this returns
+ * the stored file for the caller to download like any other. Throws `ProverError` on failure.
+ */
 export async function fetchParentResult(
   store: Store | undefined,
   task_id: string,
@@ -28,7 +31,7 @@ export async function fetchParentResult(
     });
   const result = await store.result(task_id, { signal }).catch((cause: unknown) => {
     if (!(cause instanceof ClientError)) throw cause;
-    // An open child keeps its parents, so no error here is the task's own.
+    // The cluster retains the parents of an unfinished task, so an error here can't be the task's fault.
     const message = `the result of the parent ${task_id} cannot be read: ${cause.message}`;
     throw new ProverError("files-missing", message, { cause, fault: "transient" });
   });

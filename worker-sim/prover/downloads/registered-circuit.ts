@@ -1,4 +1,4 @@
-/** Registered circuits, as provers need them. */
+/** Parses registered circuits, and prepares their inputs and files for provers. */
 
 import { basename } from "node:path";
 import * as z from "zod";
@@ -24,23 +24,26 @@ const artifact = z.object({
   bytes: z.number().int().positive(),
 });
 
-/** An item of `GET /api/v1/circuits`. */
+/** One entry in the response to `GET /api/v1/circuits`. */
 export const registeredCircuit = z.object({
   source: z.literal("registered"),
   name: identifier,
   vk_hash: z.string(),
   system: z.string(),
-  /** Only a program of SP1 has it. */
+  /** Set only for SP1 programs. */
   program_vkey: z.string().optional(),
   signals: z
     .array(z.object({ name: z.string(), from: z.string().optional(), count: z.number().optional() }))
     .default([]),
   inputs: z.array(z.object({ name: z.string(), count: z.number() })).optional(),
-  /** Only a Noir program has these three: its ABI, bb's verifier target, and the size of its circuit. */
+  /**
+   * The next three fields are set only for Noir programs: the ABI, bb's verifier target, and the circuit
+   * size.
+   */
   abi: z.custom<Abi>().optional(),
   target: z.string().optional(),
   rows: z.number().optional(),
-  /** The circuit has no `wasm`, so each task brings its witness. */
+  /** Set if the circuit has no `wasm`, in which case each task must supply its own witness. */
   witness_only: z.boolean().optional(),
   /** Files that provers need, by name. */
   artifacts: z
@@ -56,7 +59,10 @@ export const registeredCircuit = z.object({
 });
 export type RegisteredCircuit = z.output<typeof registeredCircuit>;
 
-/** The submitted input with its exact numbers, and `context` if the circuit has a signal for it. */
+/**
+ * Returns the submitted input with its numbers at full precision, plus `context` if the circuit has a signal
+ * for it.
+ */
 export function inputOf(circuit: RegisteredCircuit, job: ProofJob): Record<string, unknown> {
   const { input_json, context } = job;
   const input: unknown = input_json === undefined ? job.input : parseExactJson(input_json);
@@ -85,12 +91,15 @@ export function threadJobOf(circuit: RegisteredCircuit, job: ProofJob, files?: C
   };
 }
 
-/** The file with a large input, if the task names one. Only programs of zkVMs can have it. */
+/**
+ * Returns the file that holds the task's input, if the input refers to one. Only zkVM programs accept large
+ * inputs this way.
+ */
 export function inputFileOf({ system }: RegisteredCircuit, { input }: ProofJob): Artifact | undefined {
   return factsOf(system)?.input === "json-or-file" ? artifact.safeParse(input).data : undefined;
 }
 
-/** Downloads this file to `path`. Throws `ProverError`. */
+/** Downloads a task's input file to `path`. Throws `ProverError` on failure. */
 export async function fetchInput(
   cache: ArtifactCache,
   file: Artifact,
@@ -109,8 +118,9 @@ export async function fetchInput(
 }
 
 /**
- * The path is the same for every attempt, because programs that keep a key loaded know it by its path. A hard link would keep the
- * file on the disk after the cache has released or replaced it.
+ * Returns a symlink to a cached file, with the extension appended. The path is the same for every attempt,
+ * because programs that keep a key loaded identify it by its path. A hard link would keep the file on disk
+ * after the cache has evicted or replaced it.
  */
 async function withExtension(path: string, extension: string | undefined): Promise<string> {
   if (extension === undefined) return path;
@@ -120,7 +130,10 @@ async function withExtension(path: string, extension: string | undefined): Promi
   return path + extension;
 }
 
-/** Paths of all files of a circuit, by name. Throws `ProverError`. */
+/**
+ * Fetches all of a circuit's files through the cache, and returns their paths by name. Throws `ProverError`
+ * on failure.
+ */
 export async function filesOf(
   { artifacts }: RegisteredCircuit,
   cache: ArtifactCache,

@@ -1,4 +1,4 @@
-/** The files of one attempt that its lease names. */
+/** Downloads the files listed in a lease to the attempt's directory. */
 
 import { createHash } from "node:crypto";
 import { mkdir } from "node:fs/promises";
@@ -14,13 +14,19 @@ import { fetchInput } from "./registered-circuit.ts";
 import type { Turn } from "../../contract/turn.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 
-/** The task's files lie in this folder of the attempt's directory. */
+/** The subdirectory of the attempt's directory that holds the task's files. */
 export const INPUTS_FOLDER = "files";
-/** This folder has second names with extensions, because commands that read the folder above rely on its bare names. */
+/**
+ * Holds links to the task's files, with extensions added. They are kept separate because commands that read
+ * INPUTS_FOLDER expect only bare names there.
+ */
 const NAMED_FOLDER = "named";
 export const OUTPUT_FILE = "output";
 
-/** Throws `ProverError` if the pool's own prover would read none of the task's files. A misspelt name must not lead to the proof of another input. */
+/**
+ * Throws `ProverError` if the pool's own prover would ignore all of the task's files. Otherwise, a misspelled
+ * file name could result in a proof for the wrong input.
+ */
 export function assertReadableFiles({ files }: ProofJob): void {
   if (files === undefined || "input" in files || "witness" in files) return;
   throw new ProverError(
@@ -30,8 +36,10 @@ export function assertReadableFiles({ files }: ProofJob): void {
 }
 
 /**
- * Returns the paths by name. Throws `ProverError`.
- * @param hashes receives the SHA-256 hash that each downloaded file must have on the disk, by name
+ * Downloads the task's files, decrypts them if necessary, and returns their paths by name. Throws
+ * `ProverError` on failure.
+ *
+ * @param hashes Receives the expected SHA-256 of each downloaded file as it is stored on disk, keyed by name.
  */
 export async function fetchTaskFiles(
   cache: ArtifactCache,
@@ -68,7 +76,10 @@ export async function fetchTaskFiles(
   return paths;
 }
 
-/** The usual advice for a lost file is to upload it again, which is impossible for a result. */
+/**
+ * Rewords an `input-gone` error for a parent's result. The usual advice is to upload the file again, which
+ * isn't possible for a result.
+ */
 function ofParent(error: unknown, name: string, parent: string): unknown {
   if (!(error instanceof ProverError) || error.code !== "input-gone") return error;
   return error.withMessage(
@@ -76,7 +87,10 @@ function ofParent(error: unknown, name: string, parent: string): unknown {
   );
 }
 
-/** The second name is a hard link, because some provers resolve a symbolic one before they look at the name. */
+/**
+ * Makes a file available under a second name. We use a hard link, because some provers resolve symlinks
+ * before they check the name.
+ */
 async function secondName(path: string, directory: string, name: string): Promise<string> {
   await mkdir(join(directory, NAMED_FOLDER), { recursive: true, mode: 0o700 });
   await hardLink(path, join(directory, NAMED_FOLDER, name)).catch(asMissingFiles);

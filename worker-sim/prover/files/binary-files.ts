@@ -1,5 +1,6 @@
-// The files `.zkey` and `.wtns`. Both have four letters, a version, a number of sections, and then each section's id, length and
-// content. All numbers are little-endian. Only headers are read, because a file can have gigabytes. Needs no snarkjs.
+// Parses `.zkey` and `.wtns` files without snarkjs. Both formats consist of a four-letter magic string, a
+// version and a section count, followed by each section's ID, length and content. All numbers are
+// little-endian. We read only the headers, because a file can be gigabytes in size.
 
 import { open } from "node:fs/promises";
 import { invert, pow } from "@noble/curves/abstract/modular.js";
@@ -7,16 +8,16 @@ import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
 import { byteCount } from "../../../src/proofs/byte-count.ts";
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
 
-/** An element of the scalar field has this size on both curves. */
+/** The size of a scalar field element, which is the same on both curves. */
 export const ELEMENT_BYTES = 32;
 const HEAD_BYTES = 12;
 const SECTIONS_MAX = 64;
-/** Groth16 needs this many sections in a key, and the other protocols need more. */
+/** The number of sections in a Groth16 key. Keys for the other protocols have more. */
 const KEY_SECTIONS_MIN = 9;
 const GZIP_MAGIC = 0x1f8b;
-/** The limit is enough for the points of 40,000 public signals. */
+/** The maximum size of a single read, which is enough for the points of 40,000 public signals. */
 const READ_BYTES_MAX = 4_000_000;
-/** A zkey names its protocol by these numbers. */
+/** Maps the protocol IDs in zkey files to their names. */
 export const PROTOCOLS: ReadonlyMap<number, Protocol> = new Map([
   [1, "groth16"],
   [2, "plonk"],
@@ -26,7 +27,7 @@ const CURVES = new Map<bigint, CurveName>([
   [FIELD_ORDER, "bn128"],
   [0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001n, "bls12381"],
 ]);
-/** This is the smallest quadratic non-residue in both fields. The roots of unity in keys are its powers. */
+/** The smallest quadratic non-residue in both scalar fields. The roots of unity in keys are powers of it. */
 const NON_RESIDUE = 5n;
 
 export const GROTH16_SECTION = { IC: 3, terms: 4, A: 5, B1: 6, B: 7, C: 8, H: 9 } as const;
@@ -49,13 +50,16 @@ export const PLONK_SECTION = {
 } as const;
 /** For each gate, a polynomial in a PLONK key has one coefficient and four values. */
 export const PLONK_POLYNOMIAL_ELEMENTS = 5;
-/** The quotient of a smaller domain would not fit into four times its size. */
+/**
+ * With a smaller domain, the quotient polynomial wouldn't fit in the extended domain, which is four times as
+ * large.
+ */
 const PLONK_DOMAIN_MIN = 8;
 
 export type Protocol = "groth16" | "plonk" | "fflonk";
 export type CurveName = "bn128" | "bls12381";
 
-/** The message continues the name of the file. */
+/** Thrown for an invalid file. The message is meant to follow the file's name, as in "is truncated". */
 export class BadFile extends Error {}
 
 export interface WitnessShape {
@@ -70,7 +74,10 @@ export interface ProvingKey extends WitnessShape {
   readonly bytes: number;
   /** The number of constraints or gates, rounded up to a power of 2. */
   readonly domain: number;
-  /** The key has the form that snarkjs exports, without `vk_alphabeta_12`, which follows from the other points. */
+  /**
+   * The verifying key in the format that snarkjs exports, except for `vk_alphabeta_12`, which can be computed
+   * from the other points.
+   */
   readonly verifying_key: {
     readonly protocol: Protocol;
     readonly curve: CurveName;
@@ -83,7 +90,7 @@ export function isOnBn254({ verifying_key }: ProvingKey): boolean {
   return verifying_key.protocol === "groth16" && verifying_key.curve === "bn128";
 }
 
-/** Reads the beginning of a section from left to right. */
+/** Reads values sequentially from the start of a section. */
 class Section {
   #rest: Buffer;
   readonly length: number;
@@ -105,16 +112,18 @@ class Section {
   }
 }
 
-/** A section that the file lacks has the length 0. */
+/** Provides access to a file's sections by ID. A missing section has length 0. */
 export interface Sections {
   readonly file_bytes: number;
   length(id: number): number;
   beginning(id: number, bytes?: number): Promise<Section>;
-  /** Fills `target` with the section's bytes from `offset` on. */
+  /** Fills `target` with the section's bytes, starting at `offset`. */
   fill(id: number, offset: number, target: Uint8Array): Promise<void>;
 }
 
-/** @throws {BadFile} */
+/**
+ * Opens a file, indexes its sections, and passes them to `use`. Throws `BadFile` if the file is malformed.
+ */
 export async function withSections<Result>(
   path: string,
   kind: "zkey" | "wtns",
@@ -172,7 +181,10 @@ export async function withSections<Result>(
   }
 }
 
-/** A zkey has the size and order of each field, and its elements in Montgomery form. */
+/**
+ * Reads a field's element size and order from a zkey header. The returned `next` reads an element and
+ * converts it out of Montgomery form.
+ */
 function fieldIn(header: Section) {
   const bytes = header.count();
   const order = header.integer(Math.min(bytes, 2 * ELEMENT_BYTES));
@@ -183,7 +195,10 @@ function fieldIn(header: Section) {
   return { order, bytes, next: (from: Section = header) => String((from.integer(bytes) * factor) % order) };
 }
 
-/** Provers allocate memory by the numbers in the header, so these must be those of the file. */
+/**
+ * Checks that each section has the length that the header implies, because provers allocate memory based on
+ * the header.
+ */
 function checkLengths<Name extends string>(
   sections: Sections,
   ids: Readonly<Record<Name, number>>,
@@ -216,7 +231,10 @@ async function checkGroth16Sizes(
   });
 }
 
-/** `signals` includes those that the additions define. Each public signal and each addition has a gate of its own. */
+/**
+ * Validates the sizes in a PLONK key's header. `signals` includes the signals that additions define. Each
+ * public signal and each addition has its own gate.
+ */
 function checkPlonkSizes(
   sections: Sections,
   [signals, publics, domain, additions, gates]: readonly [number, number, number, number, number],
@@ -242,7 +260,7 @@ function checkPlonkSizes(
   });
 }
 
-/** @throws {BadFile} */
+/** Reads a zkey's sizes and verifying key. Throws `BadFile` if the file is malformed or unsupported. */
 export function readProvingKey(path: string): Promise<ProvingKey> {
   return withSections(path, "zkey", async (sections) => {
     const { beginning: section, file_bytes: bytes } = sections;
@@ -295,23 +313,23 @@ export function readProvingKey(path: string): Promise<ProvingKey> {
 }
 
 export interface Witness extends WitnessShape {
-  /** The witness is given by its path or by its content. */
+  /** The path or the contents of the `.wtns` file. */
   readonly file: string | Uint8Array;
-  /** The list has as many public signals as the caller asked for. */
+  /** The public signals, up to the count that the caller requested. */
   readonly public_inputs: readonly string[];
 }
 
-/** @throws {BadFile} */
+/** Reads a `.wtns` file's header and public signals. Throws `BadFile` if the file is malformed. */
 export function readWitness(path: string, public_count: number): Promise<Witness> {
   return withSections(path, "wtns", async ({ beginning: section }) =>
     witnessOf(path, await section(1), await section(2), public_count),
   );
 }
 
-/** Where the elements begin in a witness that circom or `emptyWitness` has written. */
+/** The offset of the first element in a witness written by circom or `emptyWitness`. */
 export const WITNESS_HEAD_BYTES = 3 * HEAD_BYTES + ELEMENT_BYTES + 8;
 
-/** Like {@link readWitness}, for such a witness in memory. */
+/** Like {@link readWitness}, but for an in-memory witness written by circom or `emptyWitness`. */
 export function witnessIn(content: Uint8Array, public_count: number): Witness {
   const from = (at: number) =>
     new Section(
@@ -357,7 +375,7 @@ export function emptyWitness({ order, witness_size }: WitnessShape): Uint8Array 
   return content;
 }
 
-/** Returns the reason if such a witness cannot be proved with this key. */
+/** Explains why a witness of this shape doesn't match the key, or returns undefined if it does. */
 export function misfit(witness: WitnessShape, key: ProvingKey): string | undefined {
   if (witness.order !== key.order) return `it is not for the curve ${key.verifying_key.curve}`;
   if (witness.witness_size === key.witness_size) return undefined;

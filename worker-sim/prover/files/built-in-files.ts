@@ -1,4 +1,7 @@
-/** The files of built-in circuits, checked against their manifest. A thread keeps those that it has used. */
+/**
+ * Loads the files of built-in circuits, and checks them against the manifest. Each thread caches the files
+ * that it has used.
+ */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -32,7 +35,10 @@ export function zkeyOf({
   return (files ?? builtInFiles(circuit)).zkey;
 }
 
-/** Throws `ProverError`. */
+/**
+ * Returns the contents of a built-in circuit's file. Throws `ProverError` if its hash doesn't match the
+ * manifest.
+ */
 export async function builtInContent(circuit: string, kind: keyof CircuitFiles): Promise<Uint8Array> {
   const file = `${circuit}/${circuit}.${kind}`;
   const known = contents.get(file);

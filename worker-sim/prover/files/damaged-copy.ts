@@ -1,7 +1,10 @@
 import { utimes } from "node:fs/promises";
 import { ProverError } from "../../failures/prover-error.ts";
 
-/** Makes the cache replace a circuit's file that no longer has its hash, and returns the attempt's error. */
+/**
+ * Makes the cache replace a circuit file that no longer matches its hash, and returns the error to fail the
+ * attempt with.
+ */
 export async function damagedCopy(path: string, description: string): Promise<ProverError> {
   // A new modification time makes the cache check the file, and download it again.
   await utimes(path, new Date(), new Date());

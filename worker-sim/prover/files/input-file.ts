@@ -1,4 +1,4 @@
-/** A task's file `input`, which adds private signals to the inline ones. */
+/** Reads a task's `input` file, which supplies private signals in addition to the inline ones. */
 import { constants } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -14,7 +14,7 @@ import { ProverError } from "../../failures/prover-error.ts";
 
 const FIELD = "files.input";
 
-/** @throws {InvalidField} */
+/** Reads and parses the file. Throws `InvalidField` if it is too large or malformed. */
 export async function readInputFile(path: string, parse = parseJson, what = "is not JSON"): Promise<unknown> {
   if ((await stat(path)).size > constants.MAX_STRING_LENGTH) {
     throw new InvalidField(
@@ -29,7 +29,12 @@ export async function readInputFile(path: string, parse = parseJson, what = "is 
   }
 }
 
-/** The file may be a whole `input.json`, whose public signals the task repeats. @throws {InvalidField} */
+/**
+ * Merges the inline signals with those in the file. The file may be a complete `input.json`, so public
+ * signals may appear in both.
+ *
+ * @throws {InvalidField} If the file's signals are invalid, or conflict with the inline ones.
+ */
 export function joinedSignals(inline: SignalValues, file: unknown): SignalValues {
   const signals = new Map(readSignals(file, FIELD));
   for (const [name, values] of inline) {
@@ -49,9 +54,10 @@ function isRounded(value: unknown): boolean {
 }
 
 /**
- * Joins the inline input and the file into one object, for a command that calculates the witness itself and may have its own format
- * for values.
- * @param exact whether the command reads numbers of any size, as gnark does
+ * Merges the inline input and the file into one object, for a command that calculates the witness itself and
+ * may have its own format for values.
+ *
+ * @param exact Whether the command accepts numbers of any size, as gnark does.
  * @throws {ProverError}
  */
 export async function withInputFile(
@@ -72,7 +78,7 @@ export async function withInputFile(
           "contains a number of 2^53 or more, so pass it as a decimal string",
         );
       if (isDeepStrictEqual(value, all[name])) continue;
-      // The two may differ only in how they write the same numbers.
+      // The inline value and the file's value must be the same numbers, though their notation may differ.
       const given = readSignals({ [name]: withQuotedIntegers(all[name]) }, "input");
       if (joinedSignals(given, { [name]: withQuotedIntegers(value) }).size > given.size)
         throw new InvalidField(`${FIELD}.${name}`, `has fields that are missing from input.${name}`);

@@ -1,4 +1,4 @@
-/** A Noir program as `nargo compile` writes it into the folder `target`. */
+/** Reads the compiled Noir program that `nargo compile` writes to the `target` directory. */
 import { readFile } from "node:fs/promises";
 import * as z from "zod";
 import { parseJson } from "../../../src/api/json-file.ts";
@@ -17,11 +17,11 @@ export interface Program {
   /** The compiler's version, without its commit hash. */
   readonly noir_version: string;
   readonly abi: z.output<typeof abi>;
-  /** The whole file. */
+  /** The complete parsed contents of the file. */
   readonly compiled: z.output<typeof program>;
 }
 
-/** @throws {BadFile} */
+/** Parses a compiled Noir program. Throws `BadFile` if the file isn't one, or if its ABI is unsupported. */
 export async function readProgram(path: string): Promise<Program> {
   const bytes = await readFile(path);
   let content: unknown;

@@ -156,7 +156,10 @@ function shifted(source: DerivationSource, U: PointList, scratch: PointList): Ba
   return K.toBases(() => true);
 }
 
-/** Takes minutes for a large key. The result is in shared memory, and leaves out the points whose scalar is always 0. */
+/**
+ * Computes a key's derived points, which takes minutes for a large key. The result is in shared memory, and
+ * omits points whose scalar is always 0.
+ */
 export function derive(source: DerivationSource): DerivedBases {
   const n = source.header.domain;
   const kinds = rowKindsOf(new Uint32Array(source.terms), n);

@@ -1,20 +1,23 @@
-// Estimates what the derived points of derivation.ts cost and save, in additions of points of G1.
-// This file loads no arithmetic, so the pool's main thread can use it.
+// Estimates the costs and savings of derived points (derivation.ts), measured in G1 point additions. This
+// file doesn't load the arithmetic code, so the pool's main thread can use it.
 
 import { cheapestAdditions, G2_COST, type MsmSize } from "../common/costs.ts";
 import type { DerivationSource } from "./derivation.ts";
 import type { DomainSizes, Groth16Key } from "./key.ts";
 
-/** A multiplication of a point takes 127 doublings, 42 additions, and a table of 8 multiples. */
+/** A scalar multiplication takes 127 doublings, 42 additions, and a table of 8 multiples. */
 const MULTIPLICATION_ADDITIONS = 177;
-/** An addition of points takes as long as this many multiplications in an FFT. */
+/** One point addition takes as long as this many field multiplications in an FFT. */
 const ADDITION_MULTIPLICATIONS = 8;
 /** Reading a point from the disk and hashing it takes about as long as this many additions. */
 const READ_ADDITIONS = 2;
 /** A loaded point of G1 has six doubles for each coordinate, and the index of its scalar. */
 const POINT_BYTES = 100;
 
-/** Returns the cost of a proof with each method, from the sizes that a proof with either method has counted. */
+/**
+ * Estimates a proof's cost without derived points (`on_coset`) and with them (`on_domain`). The sizes may
+ * come from a proof that used either method.
+ */
 export function proofAdditions(
   { header: { domain }, bases, rows }: Groth16Key,
   msm_sizes: readonly MsmSize[],
@@ -34,10 +37,11 @@ export function proofAdditions(
   };
 }
 
-/** Returns upper estimates for deriving the points of a key, and for reading them from the disk. */
+/** Returns upper bounds on the work and memory needed to derive a key's points, or to read them from disk. */
 export function derivationCosts({ header: { domain, witness_size }, rows }: DerivationSource) {
   const { used, products, b_terms, is_shifted } = rows;
-  // A round of an FFT multiplies half of the points. The factors that are 1 add up to two rounds.
+  // Each FFT round multiplies half of the points. Twiddle factors of 1 are free, which saves the equivalent
+  // of two rounds.
   const fft = (domain * Math.max(0, Math.log2(domain) - 2)) / 2;
   const multiplications = 3 * fft + domain + (is_shifted ? 2 * fft + domain + b_terms : 0);
   const signals = is_shifted ? witness_size : 0;

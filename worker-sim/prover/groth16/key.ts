@@ -1,6 +1,6 @@
-// Loads a Groth16 key of snarkjs on BN254 into memory that all threads share, and checks each index and each point of it.
-// binary-files.ts has checked the header and the sizes of the sections. The section B1 (B in G1) is not read, because blinding.ts
-// rerandomises a finished proof, which does not need it.
+// Loads a snarkjs Groth16 key for BN254 into shared memory, validating every index and point. binary-files.ts
+// has already checked the header and the section sizes. We skip section B1 (B in G1), because blinding.ts
+// rerandomizes a finished proof, which doesn't require it.
 
 import {
   BadFile,
@@ -20,11 +20,16 @@ import { groupByChunk, TERM_WORDS } from "./terms.ts";
  */
 type SectionName = "B" | "A" | "C" | "H";
 
-/** The points of derivation.ts. U and Q replace H, and K replaces C if the key's rows are shifted. */
+/**
+ * The points that derivation.ts computes. U and Q replace H, and K replaces C if the key's rows are shifted.
+ */
 export type DerivedBases = { readonly U: Bases; readonly Q: Bases; readonly K?: Bases };
 export type MsmName = SectionName | keyof DerivedBases;
 
-/** The effective sizes of the two MSMs of a quotient on the domain, as `MsmSize` defines them. They depend on the witness. */
+/**
+ * The effective sizes (see `MsmSize`) of the two MSMs that compute the quotient from derived points. They
+ * depend on the witness.
+ */
 export interface DomainSizes {
   readonly U: number;
   readonly Q: number;
@@ -39,7 +44,10 @@ export interface Groth16Key {
   readonly terms: SharedArrayBuffer;
   readonly rows: RowCounts;
   readonly bases: Readonly<Record<SectionName, Bases>> & Partial<DerivedBases>;
-  /** The sizes in recent proofs. A proof on the domain plans its MSMs with them, before it knows its own. They change only its speed. */
+  /**
+   * The average sizes in recent proofs. A proof with derived points plans its MSMs from these, because its
+   * own sizes aren't known yet. They affect only speed.
+   */
   readonly expected_sizes?: DomainSizes | undefined;
 }
 

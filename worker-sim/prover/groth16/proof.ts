@@ -21,7 +21,10 @@ export interface PartialMsm extends BitSums {
 export interface Work extends SharedWork {
   readonly key: Groth16Key;
   readonly witness: Uint32Array;
-  /** The rows of the FFT. They are in no object, whose hidden class V8 would free after each proof, with the code that reads it. */
+  /**
+   * The FFT's rows. This is a bare array, because V8 would free a wrapper object's hidden class after each
+   * proof, along with the optimized code that reads it.
+   */
   readonly matrix: Float64Array;
   readonly quotient: Quotient;
   readonly parts: readonly (PlannedPart<MsmName> & { readonly result: BitSums })[];
@@ -44,7 +47,9 @@ export function stagesOf({ key, witness, matrix, quotient, parts }: Omit<Work, "
   return [...quotientStages(key, witness, matrix, quotient), { parts: parts.length, run }];
 }
 
-/** Returns the MSMs that a proof with this key consists of. It uses the derived points if the key has them. */
+/**
+ * Returns the effective size of each MSM that this proof needs, using the derived points if the key has them.
+ */
 export function msmSizesOf({ bases, expected_sizes }: Groth16Key, witness: Uint32Array): MsmSizes {
   const { A, B, C, H, U, Q, K } = bases;
   const length = ({ indexes }: Bases) => indexes.length;
@@ -68,7 +73,7 @@ const msmsOf = (key: Groth16Key, msm_sizes: MsmSizes) =>
     size,
   }));
 
-/** Returns the number of threads among which a proof is split, if it has this many cores. */
+/** Returns how many threads to split a proof across, given the available cores. */
 export const threadsFor = (key: Groth16Key, msm_sizes: MsmSizes, cores: number): number =>
   Math.min(cores, usefulThreads(msmsOf(key, msm_sizes)));
 

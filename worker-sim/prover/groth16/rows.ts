@@ -1,16 +1,20 @@
-// What a key's constraints alone reveal about its rows. This file loads no arithmetic, so the pool's main thread can use it.
+// Classifies and counts a key's rows, based only on its constraints. This file doesn't load the arithmetic
+// code, so the pool's main thread can use it.
 
 import { CONSTRAINT, SIDE, SIGNAL, TERM_WORDS } from "./terms.ts";
 
 /** The flags of a row that has terms on side A or on side B. */
 export const [HAS_A, HAS_B] = [1, 2];
-/** The shift makes the derivation two thirds longer, so it is used only if it can help in at least this share of the rows with terms. */
+/**
+ * The shift (derivation.ts) makes the derivation take two-thirds longer, so we use it only if it can help in
+ * more than this fraction of the nonempty rows.
+ */
 const SHIFTED_SHARE_MIN = 0.2;
 
 export interface RowCounts {
-  /** The rows with any term. The others are linear constraints, or pad the domain. */
+  /** The number of rows with at least one term. The remaining rows are linear constraints or padding. */
   readonly used: number;
-  /** The rows with terms on both sides. */
+  /** The number of rows with terms on both sides. */
   readonly products: number;
   /** The number of terms on side B. */
   readonly b_terms: number;

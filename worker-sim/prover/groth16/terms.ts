@@ -30,7 +30,7 @@ export function groupByChunk(terms: Uint32Array, domain: number): void {
     const chunk = chunkOf(terms, term);
     ends[chunk] = (ends[chunk] ?? 0) + 1;
   }
-  // For each chunk, the first place that is not yet known to hold one of its terms.
+  // For each chunk, the first position that isn't yet known to hold one of its terms.
   const next = new Int32Array(ends.length);
   for (let chunk = 1; chunk < ends.length; chunk++) {
     next[chunk] = ends[chunk - 1] ?? 0;

@@ -1,6 +1,7 @@
 /**
- * The native bb. Where its folder has too few points of the CRS, bb downloads more, and no flag forbids that. So with a CRS of
- * the circuit's own, the points are counted before any command that needs them.
+ * Runs the native Barretenberg binary, bb. If its CRS directory contains too few points, bb downloads more,
+ * and there is no flag to prevent that. So when a circuit has its own CRS, we count the points before running
+ * any command that needs them.
  */
 import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -13,18 +14,26 @@ import { bbPath } from "./packages.ts";
 
 export const CRS_FILE = "bn254_g1.dat";
 export const POINT_BYTES = 64;
-/** The polynomials that hide a witness have a size of their own. */
+/**
+ * The CRS points needed for the polynomials that mask the witness, whose size doesn't depend on the circuit.
+ */
 const ZERO_KNOWLEDGE_POINTS = 512;
-/** bb gets only these variables, because its other ones would change the scheme or the target. */
+/**
+ * The only environment variables that we forward to bb. Others could change its proving scheme or verifier
+ * target.
+ */
 const VARIABLES = ["HOME", "CRS_PATH", "BB_SLOW_LOW_MEMORY", "BB_STORAGE_BUDGET"];
 
 export interface BbOptions {
   readonly target: Target;
   /** Path of the compiled program. */
   readonly program: string;
-  /** Path of a file with the first points of the CRS. Without it, bb uses its own folder and downloads what that lacks. */
+  /**
+   * The path of a file containing the first points of the CRS. If omitted, bb uses its default directory and
+   * downloads any missing points.
+   */
   readonly crs?: string | undefined;
-  /** An empty folder, which the caller removes. */
+  /** An empty working directory, which the caller must remove afterward. */
   readonly directory: string;
   readonly cores: number;
   readonly signal: AbortSignal;
@@ -36,18 +45,23 @@ export interface BbProof {
   readonly key: Uint8Array;
 }
 
-/** Its functions reject with `ProverError` or an `AbortError`. */
+/**
+ * Runs bb's commands for one program. On failure, each method rejects with a `ProverError` or an
+ * `AbortError`.
+ */
 export interface Bb {
-  /** How many points of the CRS a proof needs. Rejects if the circuit's CRS has fewer. */
+  /** Returns how many CRS points a proof needs. Rejects if the circuit's CRS has too few. */
   countPoints(): Promise<number>;
   writeKey(): Promise<Uint8Array>;
-  /** Without a key, bb computes it too. */
+  /** Generates a proof from a witness file. If `key` is undefined, bb also computes the verifying key. */
   prove(witness: string, key: Uint8Array | undefined): Promise<BbProof>;
-  /** Whether the proof that `prove` has made is valid. */
+  /** Verifies the proof that `prove` generated. */
   verifies(): Promise<boolean>;
 }
 
-/** bb prints both sides of a failed assertion, which can be values of the witness. */
+/**
+ * Redacts numbers from bb's stderr. bb prints both sides of a failed assertion, which may be witness values.
+ */
 function withoutNumbers(stderr: string): string {
   return stderr
     .replaceAll(/^Scheme is.*\n?| ?\(mem: [^)]*\)/gm, "")
@@ -56,10 +70,10 @@ function withoutNumbers(stderr: string): string {
 
 export async function openBb({ target, program, crs, directory, cores, signal }: BbOptions): Promise<Bb> {
   const at = (name: string): string => resolve(directory, name);
-  // bb chooses its parser by the extension.
+  // Link the program under a .json name, because bb chooses its parser by the file extension.
   await symbolicLink(resolve(program), at("program.json")).catch(asMissingFiles);
   if (crs !== undefined) {
-    // bb writes a lock file beside the points.
+    // Link the CRS into its own directory, because bb writes a lock file next to it.
     await mkdir(at("crs"));
     await symbolicLink(resolve(crs), join(at("crs"), CRS_FILE)).catch(asMissingFiles);
   }

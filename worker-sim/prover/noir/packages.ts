@@ -1,13 +1,19 @@
-/** The makers' packages for Noir. They have 160 MB, so Troika's package leaves it to the user to install them. */
+/**
+ * Locates the official Noir and Barretenberg packages. They take up 160 MB, so users must install them
+ * separately from Troika.
+ */
 import { createRequire } from "node:module";
 import { BB_VERSION, NOIR_VERSION } from "../../../src/proofs/systems/noir/format.ts";
 import { ProverError } from "../../failures/prover-error.ts";
 
 const INSTALL = `npm install --save-exact @aztec/bb.js@${BB_VERSION} @noir-lang/noir_js@${NOIR_VERSION}`;
-/** Older releases of bb.js lack this entry. */
+/** The entry points that must resolve. Older releases of bb.js don't export `platform`. */
 const ENTRIES = ["@aztec/bb.js/platform", "@noir-lang/noir_js"];
 
-/** @throws {ProverError} that says what to install */
+/**
+ * Checks that the Noir packages are installed. If not, throws a `ProverError` that explains how to install
+ * them.
+ */
 export function requireNoirPackages(from: string = import.meta.url): void {
   try {
     for (const entry of ENTRIES) createRequire(from).resolve(entry);
@@ -17,7 +23,10 @@ export function requireNoirPackages(from: string = import.meta.url): void {
   }
 }
 
-/** The native bb of @aztec/bb.js, or the one that `BB_BINARY_PATH` names. @throws {ProverError} */
+/**
+ * Returns the path of the native bb binary, from `BB_BINARY_PATH` or @aztec/bb.js. Throws `ProverError` if
+ * there is none.
+ */
 export async function bbPath(): Promise<string> {
   requireNoirPackages();
   const { findBbBinary } = await import("@aztec/bb.js/platform");

@@ -18,7 +18,7 @@ import type { ProofJob } from "../../contract/proof-job.ts";
 import { openBb } from "./bb.ts";
 import { requireNoirPackages } from "./packages.ts";
 
-/** A proof with bb 5 takes 1.6 kB for each row of a full circuit with 2^16 rows. */
+/** The bytes to reserve per circuit row. bb 5 uses 1.6 kB per row for a full circuit of 2^16 rows. */
 export const MEMORY_PER_ROW = 2_000;
 
 export interface NoirJob
@@ -28,7 +28,9 @@ export interface NoirJob
   /** Paths of the circuit's files. */
   readonly program: string;
   readonly crs?: string | undefined;
-  /** Whether bb verifies the proof too. It always does for a witness of the client's. */
+  /**
+   * Whether bb should also verify the proof. By default, it does so only if the client supplied the witness.
+   */
   readonly verify?: boolean;
 }
 
@@ -38,10 +40,16 @@ export interface NoirProved {
   readonly duration_ms: number;
 }
 
-/** The witness is in `directory` until the caller removes that. Rejects with `ProverError` or an `AbortError`. */
+/**
+ * Proves a Noir job. The witness remains in `directory`, which the caller must remove. Rejects with a
+ * `ProverError` or an `AbortError`.
+ */
 export type ProveNoir = (job: NoirJob, directory: string, signal: AbortSignal) => Promise<NoirProved>;
 
-/** @throws {ProverError} if this pool cannot prove the circuit */
+/**
+ * Checks that this pool can prove a Noir circuit, and returns its verifier target. Throws `ProverError`
+ * otherwise.
+ */
 export function requireNoir({ name, target }: RegisteredCircuit): Target {
   requireNoirPackages();
   const known = TARGET_NAMES.find((one) => one === target);
@@ -53,7 +61,7 @@ export function requireNoir({ name, target }: RegisteredCircuit): Target {
   return known;
 }
 
-/** @param files the paths of the circuit's artifacts */
+/** Builds a Noir job from a task and the local paths of its circuit's files. */
 export function noirJobOf(
   circuit: RegisteredCircuit,
   job: ProofJob,
@@ -66,11 +74,12 @@ export function noirJobOf(
   return { ...threadJobOf(circuit, job), task_files, target: requireNoir(circuit), vk_hash, program, crs };
 }
 
-/** @param cores the number of cores that the proofs share */
+/** Creates a Noir prover that divides `cores` among its concurrent proofs. */
 export function createNoirProver(run: Threads["run"], cores: number = usableCores()): ProveNoir {
   /**
-   * The keys are kept by `vk_hash` and the paths of the circuit's files, which contain their hashes. The first proof counts the CRS
-   * and computes the key, whose hash shows that the program and this bb belong to the definition.
+   * Caches verifying keys by `vk_hash` and the circuit's file paths, which contain the files' hashes. The
+   * first proof checks the CRS size and computes the key, whose hash confirms that the program and this
+   * version of bb match the registered circuit.
    */
   const keys = new Map<string, Uint8Array>();
   let running = 0;
@@ -98,7 +107,8 @@ export function createNoirProver(run: Threads["run"], cores: number = usableCore
         "invalid-input",
         `the public input ${wrong.name} differs from the value that the task expects`,
       );
-    // bb proves any witness, and a pool that delivers invalid proofs is paused.
+    // bb generates a proof even for a wrong witness, so verify it here. The cluster pauses a pool that
+    // delivers invalid proofs.
     if ((job.verify ?? task_files?.witness !== undefined) && !(await bb.verifies()))
       throw new ProverError("invalid-input", `the witness does not satisfy the circuit ${circuit}`);
     return {

@@ -1,4 +1,5 @@
-// The blinding that makes a proof zero-knowledge. prover.ts states it. No verifier can notice a mistake in here.
+// Implements the blinding that makes a PLONK proof zero-knowledge, as specified in prover.ts. Take care here:
+// an incorrectly blinded proof can still pass verification.
 
 import { randomBytes } from "node:crypto";
 import { bn254 } from "@noble/curves/bn254.js";
@@ -11,7 +12,10 @@ const RANDOM_BYTES = 64;
 
 const freshFactor = (): bigint => bn254.fields.Fr.create(bytesToNumberLE(randomBytes(RANDOM_BYTES)));
 
-/** Adds X^n − 1 times a polynomial with `count` fresh factors, the highest first. The values at the gates stay the same. */
+/**
+ * Blinds a polynomial by adding X^n − 1 times a polynomial with `count` random coefficients, drawn from the
+ * highest degree down. Its values at the gates are unchanged.
+ */
 export function blind(polynomial: Column, n: number, count: number): void {
   for (let degree = count - 1; degree >= 0; degree--) {
     const factor = freshFactor();
@@ -20,7 +24,10 @@ export function blind(polynomial: Column, n: number, count: number): void {
   }
 }
 
-/** Moves two fresh factors between the parts of the quotient, so that low + X^n·middle + X^2n·high stays the same. */
+/**
+ * Blinds the quotient's three parts with two random factors that cancel out, so that low + X^n·middle +
+ * X^2n·high is unchanged.
+ */
 export function blindQuotient([low, middle, high]: ByWire<Column>, n: number): void {
   const [b10, b11] = [freshFactor(), freshFactor()];
   addToElement(low, n, b10);

@@ -8,7 +8,10 @@ import { jsonOfG1, totalInG1 } from "../common/points.ts";
 import { createProgress, type Stage } from "../common/stages.ts";
 import { type Column, scalarsOf } from "./polynomials.ts";
 
-/** Everything that a thread needs to join a round. All arrays are in shared memory, and belong to no other round, except for the powers. */
+/**
+ * Everything that a thread needs to join a round. All arrays are in shared memory, and only `powers` is
+ * reused between rounds.
+ */
 export interface CommitmentWork extends SharedWork {
   readonly powers: Bases;
   readonly parts: readonly (PlannedPart<string> & {
@@ -31,7 +34,7 @@ function createWork(
   polynomials: Readonly<Record<string, Column>>,
   cores: number,
 ): CommitmentWork {
-  // The coefficients look random for every witness.
+  // Assume full-length scalars, because the coefficients look random regardless of the witness.
   const size = powers.indexes.length;
   const msms = Object.entries(polynomials).map(([msm, polynomial]) => ({
     msm,

@@ -1,10 +1,13 @@
-// Four FFTs of length n at once, one in each SIMD lane (Cooley and Tukey 1965).
+// Runs four FFTs of length n in parallel, one per SIMD lane (Cooley and Tukey 1965).
 //
-// The vectors form a matrix, as in the four-step FFT (Bailey 1990). The first pass transforms each column and the second each row, one line
-// at a time in the thread's WebAssembly memory. A butterfly splits a polynomial modulo X^2k − t² into its remainders modulo X^k − t and
-// X^k + t. So a coset needs only other twiddle factors t, and no multiplication of the coefficients.
+// The vectors form a matrix, as in the four-step FFT (Bailey 1990). The first pass transforms each column and
+// the second each row, one line at a time in the thread's WebAssembly memory. A butterfly splits a polynomial
+// modulo X^2k − t² into its remainders modulo X^k − t and X^k + t. Evaluating on a coset therefore only
+// requires different twiddle factors t, with no need to scale the coefficients.
 //
-// Each round adds 1 to the weight of the elements. The inputs have at most weight 3, so GATES_MAX, with 20 rounds, is far from the limit.
+// Reduction is lazy, so each round adds 1 to the elements' weight (the size bound defined in
+// common/field.ts). Inputs have a weight of at most 3, so even the 20 rounds for GATES_MAX stay far below the
+// limit.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { range, VECTOR_BYTES } from "../common/limbs.ts";
@@ -22,7 +25,7 @@ export interface Domain {
   readonly n: number;
   /** The generator w of H. */
   readonly root: bigint;
-  /** The n vectors between the two passes of an FFT. */
+  /** Scratch space for the n intermediate vectors between an FFT's two passes. */
   readonly matrix: Float64Array;
 }
 
@@ -39,7 +42,10 @@ function fillRoots(count: number, root: bigint): void {
   for (let i = 1; i < count / 2; i++) multiply(entry(i), entry(i - 1), fft.factor);
 }
 
-/** Entry b + i of `twiddles` becomes the factor of block i in the round with b blocks, for the coset that the register `shift` names. */
+/**
+ * Computes the twiddle factors for the coset given by the `shift` register. Entry b + i of `twiddles` is the
+ * factor for block i in the round with b blocks.
+ */
 function fillTwiddles(count: number): void {
   const { multiply, one, fft } = workspace();
   const { twiddles, roots, shift, power } = fft;

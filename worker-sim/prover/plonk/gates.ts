@@ -1,5 +1,5 @@
-// Checks a witness against the gates of a PLONK or FFLONK key. The check tells a wrong witness from a fault of a prover, so it uses no
-// prover's field arithmetic.
+// Checks a witness against the gates of a PLONK or FFLONK key. The check must distinguish a wrong witness
+// from a faulty prover, so it doesn't share any field arithmetic with the provers.
 
 import { createHash, type Hash } from "node:crypto";
 import { invert } from "@noble/curves/abstract/modular.js";
@@ -14,11 +14,14 @@ import {
 } from "../files/binary-files.ts";
 
 const { Qm, Ql, Qr, Qo, Qc } = PLONK_SECTION;
-/** The sections of qm, ql, qr, qo and qc. An FFLONK key stores the first three in another order. */
+/** The section IDs of qm, ql, qr, qo and qc. An FFLONK key stores the first three in a different order. */
 const SELECTORS = { plonk: [Qm, Ql, Qr, Qo, Qc], fflonk: [Qr, Qm, Ql, Qo, Qc] };
 /** An addition has two indexes and two factors. */
 const ADDITION_BYTES = 8 + 2 * ELEMENT_BYTES;
-/** After a selector's coefficients, every fourth value is that of a gate. */
+/**
+ * The distance between a selector's values at consecutive gates. Its evaluations follow its coefficients, and
+ * every fourth one belongs to a gate.
+ */
 const GATE_BYTES = 4 * ELEMENT_BYTES;
 const GATES_PER_READ = 256;
 

@@ -1,8 +1,9 @@
-// Loads a PLONK key of snarkjs on BN254 into memory that all threads share, and checks each index, polynomial and point that it reads.
-// binary-files.ts has checked the header and the sizes of the sections.
+// Loads a snarkjs PLONK key for BN254 into shared memory, validating every index, polynomial and point that
+// it reads. binary-files.ts has already checked the header and the section sizes.
 //
-// The file has each polynomial as n coefficients and then 4n values. The prover reads only the coefficients, because it uses other points
-// than those values. It does not read the Lagrange polynomials either, of which the file has one for each public signal.
+// The file stores each polynomial as n coefficients followed by 4n evaluations. We read only the
+// coefficients, because our prover evaluates at different points. We also skip the Lagrange polynomials, of
+// which the file has one per public signal.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE } from "@noble/curves/utils.js";
@@ -47,7 +48,10 @@ export interface PlonkKey {
   readonly wires: ByWire<Uint32Array>;
   /** The coefficients of qM, qL, qR, qO and qC. */
   readonly selectors: readonly [Column, Column, Column, Column, Column];
-  /** The same without qC, which the quotient takes as coefficients. */
+  /**
+   * The values of qM, qL, qR and qO on the cosets. qC is omitted, because the quotient uses its coefficients
+   * directly.
+   */
   readonly selector_cosets: readonly [Cosets, Cosets, Cosets, Cosets];
   /** The coefficients of the permutation's polynomials Sσ1, Sσ2 and Sσ3. */
   readonly sigmas: ByWire<Column>;
@@ -91,8 +95,9 @@ async function readWire(sections: Sections, name: "A" | "B" | "C", signals: numb
 }
 
 /**
- * Whether n coefficients add up to the element after them, which is the polynomial's value at 1. This serves as a checksum. It uses none of
- * our field arithmetic, whose faults must not be reported as a damaged key. The sums of words are exact for up to 2^21 coefficients.
+ * Checks that n coefficients add up to the element after them, which is the polynomial's value at 1. This
+ * serves as a checksum. It avoids our own field arithmetic, so that a bug there isn't reported as a damaged
+ * key. The word sums are exact for up to 2^21 coefficients.
  */
 function hasRightSum(words: Uint32Array, n: number): boolean {
   const sums = new Float64Array(WORDS);
@@ -133,7 +138,7 @@ function firstLagrange(domain: Domain): Column {
   return coefficients;
 }
 
-/** @throws {BadFile} if the file is damaged */
+/** Reads a PLONK zkey into shared memory. Throws `BadFile` if the file is damaged. */
 export function loadPlonkKey(path: string, header: ProvingKey): Promise<PlonkKey> {
   const { domain: n, witness_size } = header;
   return withSections(path, "zkey", async (sections) => {

@@ -66,7 +66,8 @@ export function grandProduct(
     multiply(below, below, load(denominator, denominators, i));
     store(denominators, i, below);
   }
-  // Each lane has multiplied its own quarter, and still lacks the quarters before it.
+  // Each lane has accumulated the product over its own quarter only, so we still need to factor in the
+  // preceding quarters.
   const [aboves, belows] = [readLanes(above), readLanes(below)];
   setRegister(factor, (lane) =>
     Fr.div(productOf(aboves.slice(0, lane)), productOf(belows.slice(0, lane + 1))),

@@ -49,7 +49,7 @@ export function addToElement(column: Column, i: number, value: bigint): void {
   writeElement(column, cellOf(column, i), readElement(column, cellOf(column, i)) + value);
 }
 
-/** Multiplies each element by a constant of the workspace, in place. */
+/** Multiplies each element in place by one of the workspace's constants. */
 export function convert(column: Column, constant: number): void {
   const { multiply } = workspace();
   const { vector } = registers({ vector: 0n });
@@ -59,11 +59,12 @@ export function convert(column: Column, constant: number): void {
   }
 }
 
-/** Returns the transfers with which an FFT works on up to four columns, one in each lane. */
+/** Returns the read and write callbacks that let an FFT transform up to four columns, one per lane. */
 function byLane(inputs: readonly Column[], outputs: readonly Column[]) {
   const { doubles } = workspace();
   function read(i: number, register: number): void {
-    // Unused lanes repeat the first column, so that nothing of an earlier proof enters the arithmetic.
+    // Fill unused lanes from the first column, so that no stale data from an earlier proof enters the
+    // arithmetic.
     for (let lane = 0; lane < LANES; lane++) {
       const column = inputs[lane < inputs.length ? lane : 0];
       if (column !== undefined) copyElement(doubles, laneAt(register, lane), column, cellOf(column, i));
@@ -78,7 +79,10 @@ function byLane(inputs: readonly Column[], outputs: readonly Column[]) {
   return [read, write] as const;
 }
 
-/** Writes the coefficients of up to four polynomials with these values at the gates into empty columns. */
+/**
+ * Interpolates up to four polynomials from their values at the gates, and writes the coefficients to `out`,
+ * which must be zeroed.
+ */
 export function interpolate(domain: Domain, values: readonly Column[], out: readonly Column[]): void {
   inverseFft(domain, ...byLane(values, out));
 }
@@ -106,7 +110,7 @@ export function evaluateOnCosets(domain: Domain, polynomial: Column, out: Cosets
   function read(i: number, register: number): void {
     broadcast(register, polynomial, cellOf(polynomial, i));
     if (i >= SPARE_ELEMENTS) return;
-    // X^n is constant on a coset, so coefficient n + i joins coefficient i.
+    // X^n is constant on a coset, so coefficient n + i can be folded into coefficient i.
     multiplyTwo(register, register, one, broadcast(high, polynomial, cellOf(polynomial, n + i)), x_to_n);
   }
   fft(domain, shift, read, (i, register) => store(out, i, register));
@@ -124,7 +128,10 @@ function horner(polynomial: Column, x: bigint, start: Lanes, partial_sums?: Colu
   return readLanes(sum);
 }
 
-/** Returns the value at x of the polynomial that begins with each quarter, and then 0. */
+/**
+ * For each quarter of the coefficients, evaluates at x the polynomial formed by that quarter and all later
+ * ones. Returns the four values, followed by 0.
+ */
 function tailsAt(polynomial: Column, x: bigint): bigint[] {
   const step = Fr.pow(x, BigInt(vectorsIn(polynomial)));
   const tails = [0n];

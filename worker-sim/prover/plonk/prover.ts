@@ -39,7 +39,7 @@ import {
 import { quotient } from "./quotient.ts";
 import { wireValues } from "./wires.ts";
 
-/** A proof has this many commitments. */
+/** The number of commitments in a proof, each of which takes one MSM. */
 export const PLONK_MSMS = 9;
 const KEY_COMMITMENTS = ["Qm", "Ql", "Qr", "Qo", "Qc", "S1", "S2", "S3"];
 

@@ -24,7 +24,7 @@ export interface QuotientInput extends Permutation {
   readonly inputs: Column;
 }
 
-/** The highest part of t has this many coefficients more than n. */
+/** The highest part of t has n + EXCESS coefficients. */
 const EXCESS = 6;
 
 const { Fr } = bn254.fields;
@@ -91,7 +91,7 @@ function evaluateNumerator({ n, root }: Domain, key: PlonkKey, input: QuotientIn
 function separate(n: number, remainders: Cosets, qc: Column, inputs: Column): ByWire<Column> {
   const { doubles, multiply, multiplyTwo, add, subtract, rotate } = workspace();
   const shift = cosetShifts(n);
-  /** Lane k has the factor with which lane k + d contributes to t[i + k·n]. */
+  /** Returns, for lane k, the factor by which lane k + d contributes to t[i + k·n]. */
   const factors = (d: number) => (k: number) => {
     const c = Fr.pow(shift((k + d) % LANES), BigInt(n));
     return Fr.inv(Fr.create(BigInt(LANES) * (c - 1n) * Fr.pow(c, BigInt(k))));
@@ -124,7 +124,8 @@ function separate(n: number, remainders: Cosets, qc: Column, inputs: Column): By
     copyElement(low, cell, doubles, laneAt(sum, 0));
     copyElement(middle, cell, doubles, laneAt(sum, 1));
     copyElement(high, cell, doubles, laneAt(sum, 2));
-    // The further coefficients are 0 if the witness is right. If it is wrong, the proof is invalid.
+    // For a correct witness, the remaining coefficients are 0. For a wrong one, dropping them yields an
+    // invalid proof.
     if (i < EXCESS) copyElement(high, cellOf(high, n + i), doubles, laneAt(sum, 3));
   }
   return parts;

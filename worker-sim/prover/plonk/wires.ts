@@ -1,4 +1,4 @@
-// The values of the wires at the gates, which follow from the witness and the key.
+// Computes the wires' values at each gate from the witness and the key.
 
 import { laneAt, pack, unpack, WORDS } from "../common/limbs.ts";
 import { ADDITION_WORDS, type ByWire, byWire, type PlonkKey } from "./key.ts";
@@ -7,7 +7,7 @@ import { registers, workspace } from "./workspace.ts";
 
 export interface WireValues {
   readonly wires: ByWire<Column>;
-  /** The public signals at the first gates, and then zeros. The paper's PI(X) has the opposite values. */
+  /** The public signals at the first gates, followed by zeros. This is the negation of the paper's PI(X). */
   readonly inputs: Column;
 }
 
@@ -15,10 +15,11 @@ export interface WireValues {
 function allSignals({ additions }: PlonkKey, witness: Uint32Array): Uint32Array {
   const { doubles, multiply, multiplyTwo, from_file, modulus } = workspace();
   const signals = new Uint32Array(witness.length + (additions.length / ADDITION_WORDS) * WORDS);
-  // Signal 0 is the constant 1 in a witness, but counts as 0 here: the gates have their own constants, and unused wires name signal 0.
+  // Signal 0 is the constant 1 in a witness, but we treat it as 0 here. The gates have their own constants,
+  // and unused wires refer to signal 0.
   signals.set(witness.subarray(WORDS), WORDS);
   const { x, y, f, g } = registers({ x: 0n, y: 0n, f: 0n, g: 0n });
-  // An addition can depend on the one before it, so only one lane works.
+  // An addition can depend on the previous one, so we can use only one SIMD lane.
   for (let at = 0, to = witness.length; at < additions.length; at += ADDITION_WORDS, to += WORDS) {
     unpack(doubles, laneAt(x, 0), signals, WORDS * (additions[at] ?? 0));
     unpack(doubles, laneAt(y, 0), signals, WORDS * (additions[at + 1] ?? 0));

@@ -82,13 +82,16 @@ export function workspace(): ReturnType<typeof createWorkspace> {
   return created;
 }
 
-/** Any integer is a valid value. */
+/** Sets a register's lanes, converting to Montgomery form. The values don't need to be reduced. */
 export function setRegister(register: number, value: Lanes): void {
   const valueIn = typeof value === "bigint" ? () => value : value;
   writeVector(workspace().doubles, register, (lane) => Fr.create(valueIn(lane) * R));
 }
 
-/** Returns the addresses of registers with these values. They are valid until the next call, which reuses them. */
+/**
+ * Allocates registers with these initial values, and returns their addresses. They are valid until the next
+ * call, which reuses them.
+ */
 export function registers<Name extends string>(values: Record<Name, Lanes>): Record<Name, number> {
   const entries = Object.entries<Lanes>(values).map(([name, value], i) => {
     if (i === REGISTERS_MAX) throw new Error(`more than ${REGISTERS_MAX} registers are needed`);

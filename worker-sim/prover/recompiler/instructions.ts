@@ -55,7 +55,7 @@ function instruction(...opcode: Code): Instruction {
   return (...operands) => [operands.map(int64), opcode];
 }
 
-// A final U means unsigned.
+// The suffix U means unsigned.
 export const isZero = instruction(0x50);
 export const eq = instruction(0x51);
 export const ne = instruction(0x52);

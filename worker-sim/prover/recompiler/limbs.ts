@@ -73,7 +73,7 @@ function carryChain(step: Instruction, hasWrapped: Instruction) {
 }
 
 export const addLimbs = carryChain(add, ltU);
-/** The final carry is 1 if x < y, and 0 otherwise. */
+/** Computes x − y. The final carry is 1 if x < y, and 0 otherwise. */
 export const subtractLimbs = carryChain(sub, gtU);
 
 /** Reduces a number below 2P modulo P. */
@@ -97,12 +97,12 @@ function shift(fn: FunctionBuilder, x: Limbs, count: Code, forward: Instruction,
   );
 }
 
-/** The count must be below 256. */
+/** Shifts a 256-bit number right. The count must be below 256. */
 export function shiftRight(fn: FunctionBuilder, x: Limbs, count: Code): Limbs {
   return shift(fn, x, count, shrU, shl);
 }
 
-/** The count must be below 256. Bits beyond the last limb are lost. */
+/** Shifts a 256-bit number left, discarding any overflow. The count must be below 256. */
 export function shiftLeft(fn: FunctionBuilder, x: Limbs, count: Code): Limbs {
   return shift(fn, x.toReversed(), count, shl, shrU).toReversed();
 }

@@ -7,8 +7,8 @@
 // 3. routines.ts generates the complete operators, from limbs.ts and field.ts.
 // 4. runtime.ts converts the inputs, and read-witness.ts converts the result.
 //
-// Anything unexpected rejects the entire calculator. ../recompiled-calculators.ts decides when a pool
-// recompiles, and how far it trusts the result.
+// If anything is unexpected, we reject the entire calculator. ../dispatch/recompiled-calculators.ts decides
+// when a pool recompiles, and how far it trusts the result.
 
 import { invert } from "@noble/curves/abstract/modular.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -23,7 +23,7 @@ import { ROUTINE_TYPE, routineBodies, SCRATCH_SLOTS } from "./routines.ts";
 import { adaptRuntime, INPUT_COPIER_TYPE, inputCopierBody } from "./runtime.ts";
 import { type Constants, frameOf, translate } from "./translate.ts";
 
-/** Node's type declarations lack WebAssembly. */
+/** Declared here because Node's type definitions don't include WebAssembly. */
 declare const WebAssembly: { readonly Module: new (bytes: Uint8Array) => object };
 
 /** The flags in the last byte of a slot's header, in circom's format. */
@@ -32,7 +32,7 @@ const FROM_MONTGOMERY = invert(1n << 256n, P);
 /** V8 keeps the machine code of both its compilers, for up to about this many bytes per byte of WebAssembly. */
 const MACHINE_CODE_RATIO = 10;
 
-/** It can be sent to other threads, which then share its machine code. */
+/** A recompiled calculator. It can be sent to other threads, which then share its machine code. */
 export interface Recompiled {
   readonly module: object;
   readonly witness: WitnessLocation;
@@ -63,7 +63,7 @@ function append(sections: Map<number, Buffer>, id: number, items: Code): void {
   sections.set(id, Buffer.concat([count, reader.bytes.subarray(reader.at), bytesOf(items)]));
 }
 
-/** Throws if the calculator is unrecognized or malformed. */
+/** Translates and compiles a witness calculator. Throws if it is unrecognized or malformed. */
 export function recompile(original: Uint8Array): Recompiled {
   const circom = parseCalculator(original);
   const { functions, importCount, typeCount, stackPointer } = circom;

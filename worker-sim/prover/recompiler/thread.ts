@@ -7,7 +7,10 @@ import { type Recompiled, recompile } from "./recompile.ts";
 
 export type RecompilerResponse = Recompiled | { readonly rejection: string };
 
-/** Recompiling is deterministic, so any error in it is final, unlike an error in reading the file. */
+/**
+ * Recompiles the wasm, turning any error into a permanent rejection. Unlike reading the file, recompiling is
+ * deterministic, so a retry wouldn't help.
+ */
 function respond(wasm: Uint8Array): RecompilerResponse {
   try {
     return recompile(wasm);

@@ -76,7 +76,10 @@ interface Frame {
   readonly pointers: readonly number[];
 }
 
-/** Returns undefined unless the function starts by setting up a stack frame, as those of a circuit do. */
+/**
+ * Parses the prologue with which a circuit's templates and functions set up their stack frame. Returns
+ * undefined for any other function.
+ */
 export function frameOf({ body, parameters }: CircomFunction): Frame | undefined {
   const reader = new Reader(body);
   const prologue = match(

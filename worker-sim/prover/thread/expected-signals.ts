@@ -5,7 +5,10 @@ import type { ThreadJob } from "../thread-job.ts";
 const ORDER =
   "Register the circuit under a new name, with --sym, or with --public in the order in which its template declares the inputs";
 
-/** Throws `ProverError` unless the witness has the public signals that its task states, so that no time goes into a proof of others. */
+/**
+ * Throws `ProverError` unless the witness has the public signals that the task expects, so that we don't
+ * waste time proving the wrong statement.
+ */
 export function assertExpected(
   { circuit, expected = [], task_files }: ThreadJob,
   { public_inputs }: Witness,
@@ -15,7 +18,8 @@ export function assertExpected(
   const reason = `the public signal ${wrong.name} differs from the value that the task expects`;
   const is_misplaced = wrong.is_input && public_inputs.includes(wrong.value ?? "");
   if (!is_misplaced) throw invalidInput(reason);
-  // A calculator copies each input to its place, so only a witness that came with the task can be the caller's fault.
+  // A calculator always puts each input in the right position, so the client can be at fault only if it
+  // supplied the witness.
   if (task_files?.witness !== undefined)
     throw invalidInput(
       `${reason}. The witness has that value at a different position, so the registration may have the wrong order. ${ORDER}`,

@@ -1,7 +1,9 @@
-// A fingerprint identifies exactly how a witness fails to satisfy a key. It depends on nothing but those two files, so a wrong witness has
-// the same one in every proof, whichever prover makes it. A machine that miscalculates gets a different one each time, or none.
+// A fingerprint identifies exactly how a witness fails to satisfy a key. It depends only on those two files,
+// so a wrong witness yields the same fingerprint in every proof, with any prover. A faulty machine yields a
+// different one each time, or none.
 //
-// A fingerprint lets its reader test guesses at the witness. IT MUST NEVER LEAVE THE PROCESS, not even in a log.
+// Anyone who sees a fingerprint can test guesses about the witness. IT MUST NEVER LEAVE THE PROCESS, not even
+// in a log.
 
 import { createHash } from "node:crypto";
 import { pippenger } from "@noble/curves/abstract/curve.js";
@@ -12,8 +14,10 @@ import { violatedGates } from "../plonk/gates.ts";
 import type { ThreadProof } from "../thread-job.ts";
 
 /**
- * Returns undefined if nothing shows that the witness is wrong.
- * @param invalid the proof that the verifier has rejected, if the prover got that far
+ * Computes the fingerprint of a failed proof. Returns undefined if there is no evidence that the witness is
+ * wrong.
+ *
+ * @param invalid The proof that the verifier rejected, if the prover got that far.
  * @throws {BadFile}
  */
 export async function fingerprintOf(

@@ -1,4 +1,7 @@
-/** The witness of a job, in a proving thread: calculated from its inputs or taken from its file, and compared with its statement. */
+/**
+ * Obtains a job's witness in a proving thread, by calculating it from the inputs or reading the task's file,
+ * and checks its public signals against the task.
+ */
 import { createHash } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -26,9 +29,12 @@ import type { ThreadJob } from "../thread-job.ts";
 import { witnessInput } from "../../contract/proof-job.ts";
 import { calculateAsPlanned } from "../calculator/witness-plan.ts";
 
-/** The limit for the wasm files whose calculators a thread keeps, beside the one that it used last. */
+/**
+ * The maximum total size of the wasm files whose calculators a thread caches, excluding the most recently
+ * used one.
+ */
 const KEPT_BYTES_MAX = 32_000_000;
-/** The calculators are kept by path, the least recently used first. The path of a registered file has its hash. */
+/** Caches calculators by path, least recently used first. A registered file's path contains its hash. */
 const calculators = new Map<
   string,
   { readonly calculator: Calculator | undefined; readonly bytes: number }
@@ -42,8 +48,9 @@ function cachedWasmOf({ files, task_files, original_wasm, plan }: ThreadJob): st
 }
 
 /**
- * A damaged calculator could reject a valid input, so only the original wasm's rejection counts.
- * Throws `ProverError`, or `BadFile` for the circuit's wasm.
+ * Returns the job's witness. If the cached calculator fails, this retries with the original wasm, because a
+ * corrupted calculator could reject a valid input. Throws `ProverError`, or `BadFile` if the circuit's wasm
+ * is invalid.
  */
 export async function witnessOf(job: ThreadJob): Promise<Witness> {
   try {
@@ -114,7 +121,10 @@ async function signalsOf(job: ThreadJob, parse?: typeof parseExactJson): Promise
   return joinedSignals(inline, await readInputFile(path, parse));
 }
 
-/** A field such as `id` is no number either, but its fault is that the circuit has no such signal. */
+/**
+ * Turns an invalid-value error into an unknown-signal error where that is more helpful. A stray field such as
+ * `id` may not be a number, but the real problem is that the circuit has no such signal.
+ */
 function asUnknownSignal(error: unknown, calculator: Calculator | undefined): unknown {
   if (!(error instanceof InvalidField) || calculator === undefined) return error;
   const [, name] = /^(?:files\.)?input\.(.+)/s.exec(error.field) ?? [];
@@ -161,7 +171,8 @@ async function calculate(job: ThreadJob): Promise<Uint8Array> {
   const signals = await signalsOf(job).catch((error: unknown) =>
     Promise.reject(asUnknownSignal(error, calculator)),
   );
-  // Each instance of a calculator holds its addresses until it is collected.
+  // Force a collection under `ulimit -v`, because each calculator instance holds its address space until it
+  // is collected.
   if (ADDRESS_LIMIT !== undefined) collectAfter(Infinity);
   if (calculator === undefined) return calculateForCircom1(wasm, signals);
   if (job.plan !== undefined) return calculateAsPlanned(job.plan, calculator, signals);
@@ -174,7 +185,7 @@ async function calculateForCircom1(wasm: string, signals: SignalValues): Promise
   const { wtns } = await loadSnarkjs();
   await wtns.calculate(input, wasm, file, { sanityCheck: true }).catch((error: Error) => {
     if (error instanceof RangeError) throw error;
-    // The numbers are removed, because the message has both sides of the constraint.
+    // Redact the numbers, because the message includes the values on both sides of the constraint.
     throw new NoWitness(error.message.replace(/ -?\d+\b| !=/g, ""));
   });
   return file.data;

@@ -1,5 +1,8 @@
-// A worker thread that proves in the protocol and on the curve of the proving key: with the built-in prover, or else with snarkjs.
-// No module of a thread may have a top-level await: if the thread is ended during one, V8 can crash the whole pool.
+// The entry point of a proving thread. It uses the built-in prover or snarkjs, with the protocol and curve
+// that the proving key specifies.
+//
+// Modules that a thread imports must not use top-level await. If the thread is terminated during one, V8 can
+// crash the entire pool.
 
 import { copyFile, readFile, writeFile } from "node:fs/promises";
 import { constants, getPriority, setPriority } from "node:os";
@@ -19,21 +22,32 @@ import { isUnsatisfiedKey, ProverError, unsatisfiedKeyError } from "../../failur
 import { closingFiles, loadSnarkjs } from "./snarkjs.ts";
 import type { ThreadAnswer, ThreadOrder, ThreadProof } from "../thread-job.ts";
 
-/** Proofs must not delay the heartbeats of a cluster on the same machine. */
+/**
+ * Proving runs at a lower priority, so that it doesn't delay the heartbeats of a cluster on the same machine.
+ */
 const PRIORITY = constants.priority.PRIORITY_BELOW_NORMAL;
-/** For a smaller witness, the messages between threads take longer than the work. */
+/**
+ * The smallest witness for which snarkjs uses multiple threads. Below this, messaging between threads takes
+ * longer than the work.
+ */
 const SPREAD_SIGNALS_MIN = 500;
-/** A proof with a larger key leaves much memory in the engine of snarkjs, and takes far longer than building a new engine. */
+/**
+ * The largest key for which we keep snarkjs's engine cached. A larger proof leaves the engine holding a lot
+ * of memory, and takes far longer than rebuilding it.
+ */
 const KEPT_ENGINE_KEY_BYTES_MAX = 20e6;
-/** The PLONK and FFLONK provers of snarkjs throw these errors for a witness that does not satisfy the key. */
+/**
+ * Matches the errors that snarkjs's PLONK and FFLONK provers throw when a witness doesn't satisfy the key.
+ */
 const UNSATISFIED = /Polynomial (?:is not (?:divisible|well calculated)|does not divide)|Copy constraints/;
 const POSEIDON = new URL("../../../src/proofs/poseidon/poseidon.wasm", import.meta.url);
 
-// snarkjs prints the signals of circom 1, but the log must not contain inputs.
+// Silence the console, because snarkjs prints signal values for circom 1 circuits, and inputs must never be
+// logged.
 Object.assign(console, { log() {}, error() {} });
 const ready = Promise.all([mclReady, readFile(POSEIDON).then(compiled).then(installPoseidon)]);
-// On Linux this sets the priority of this thread only, and of threads that it starts later. The threads of libuv, which read
-// files, were started by the line above. On other systems it sets the priority of the whole process.
+// On Linux, this affects only this thread and those that it starts later. That excludes libuv's file I/O
+// threads, which the line above has already started. On other systems, it affects the entire process.
 if (getPriority() < PRIORITY) setPriority(PRIORITY);
 collectWhenAsked();
 
@@ -61,7 +75,7 @@ export default async function answer(order: ThreadOrder): Promise<ThreadAnswer> 
 async function carryOut(order: ThreadOrder): Promise<ThreadAnswer> {
   const { circuit, witness_file, noir, to_verify, built_in } = order;
   if (noir !== undefined && witness_file !== undefined) {
-    // The module is loaded only here, because it imports an optional package.
+    // Import this module lazily, because it depends on an optional package.
     const { writeNoirWitness } = await import("./noir-witness.ts");
     await writeNoirWitness(order, noir, witness_file);
     return { type: "written" };
@@ -124,7 +138,8 @@ async function proveWithSnarkjs(
 ): Promise<ThreadProof> {
   const { circuit, files, cores, is_fallback } = order;
   const { protocol, curve, nPublic } = header.verifying_key;
-  // snarkjs crashes on such a key with any witness, so the gates must tell whose fault the failure is.
+  // snarkjs always crashes on a PLONK key without public signals, so we check the gates directly to see
+  // whether the witness is at fault.
   if (is_fallback && protocol === "plonk" && nPublic === 0) {
     if (await violatedGates(zkeyOf(order), header, witness)) throw unsatisfiedKeyError(circuit);
     throw new ProverError(
@@ -150,7 +165,7 @@ async function proveWithSnarkjs(
 }
 
 async function readHeader(order: ThreadOrder): Promise<ProvingKey> {
-  // This compares a built-in key with the manifest.
+  // Loading a built-in key checks its hash against the manifest.
   if (order.files === undefined) await builtInContent(order.circuit, "zkey");
   return readProvingKey(zkeyOf(order));
 }

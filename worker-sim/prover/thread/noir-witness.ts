@@ -1,6 +1,7 @@
 /**
- * The witness of a Noir program, in a proving thread. Noir's own errors quote private values, so none of their text is passed on:
- * Troika reads the input itself, and describes a failed assertion with the program's source and its constant messages.
+ * Calculates a Noir program's witness in a proving thread. Noir's own errors quote private values, so we
+ * never forward their text. Instead, we parse the input ourselves, and describe a failed assertion using only
+ * the program's source and its constant messages.
  */
 import { writeFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -20,7 +21,7 @@ const FILE = "files.input";
 const CALLS_SHOWN = 3;
 const CALL_LENGTH_MAX = 200;
 
-/** What noir_js adds to its errors. */
+/** The extra fields that noir_js attaches to its errors. */
 interface ExecutionError extends Error {
   readonly rawAssertionPayload?: { readonly selector: string };
   /** The outermost call comes first, and each has the form "at SOURCE (PATH:LINE:COLUMN)". */
@@ -33,7 +34,10 @@ function parseJsonOrToml(source: Uint8Array | string): unknown {
   return text.trimStart().startsWith("{") ? parseExactJson(text) : parseToml(text);
 }
 
-/** The file may be a whole Prover.toml, whose public parameters the task repeats. */
+/**
+ * Flattens the program's parameters, taking each from the inline input or the file. The file may be a
+ * complete Prover.toml, so a public parameter may appear in both, provided that the values match.
+ */
 function parameterWords({ parameters }: Abi, input: unknown, file: unknown): bigint[] {
   return parameters.flatMap(({ name, type }) => {
     const [inline, filed] = [fieldOf(input, name), fieldOf(file, name)];
@@ -56,7 +60,10 @@ function reasonOf(error: ExecutionError, { compiled }: Program): string {
   return `${what}${message === undefined ? "" : ` with "${message}"`}${calls.reverse().join(", called")}`;
 }
 
-/** Noir lays all parameters out as one list of words, so it gets them as such, and returns one. */
+/**
+ * Executes the program. Noir lays out all parameters as one list of field elements, so we substitute an ABI
+ * that accepts and returns flat lists.
+ */
 async function execute(program: Program, words: readonly bigint[], refusal: (reason: string) => Error) {
   const list = (length: number) => ({ kind: "array", length, type: { kind: "field" } });
   const { return_type } = program.abi;
@@ -86,7 +93,8 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
         "key-mismatch",
         `noir_js cannot read a program compiled by Noir ${program.noir_version}. ${VERSIONS}`,
       );
-    // noir_js gives this field to each error of the program. Other errors come from its WebAssembly.
+    // noir_js sets this field on every error raised by the program. Any other error comes from its own
+    // WebAssembly.
     if (!("rawAssertionPayload" in error))
       throw new ProverError(
         "prover-crashed",
@@ -96,7 +104,10 @@ async function execute(program: Program, words: readonly bigint[], refusal: (rea
   }
 }
 
-/** Throws `ProverError`, or `BadFile` for the program. */
+/**
+ * Executes the Noir program at `path`, checks its return value, and writes the witness. Throws `ProverError`,
+ * or `BadFile` if the program is invalid.
+ */
 export async function writeNoirWitness(job: ThreadJob, path: string, witness_file: string): Promise<void> {
   const { circuit, input, task_files, expected = [] } = job;
   const refusal = (reason: string) =>

@@ -1,12 +1,13 @@
-// snarkjs, for use in a worker thread. It imports web-worker, whose version 1.2 takes every worker thread for one of its own, and
-// then fails or cannot start threads. So this thread passes for the main one during the import.
+// Loads snarkjs in a worker thread. snarkjs depends on web-worker, which in version 1.2 mistakes any worker
+// thread for one that it created, and then fails or can't start threads. We therefore pretend to be the main
+// thread during the import.
 
 import fs from "node:fs";
 import threads from "node:worker_threads";
 
 let loading: Promise<typeof import("snarkjs")> | undefined;
 
-/** Most pools never need snarkjs, which takes long to load. */
+/** Imports snarkjs lazily, because it is slow to load and most pools never need it. */
 export function loadSnarkjs(): Promise<typeof import("snarkjs")> {
   if (loading !== undefined) return loading;
   const { isMainThread } = threads;
@@ -16,8 +17,9 @@ export function loadSnarkjs(): Promise<typeof import("snarkjs")> {
 }
 
 /**
- * Runs a function of snarkjs, and then closes the files that it has opened. snarkjs leaves them open when it throws, as for a wrong PLONK
- * witness. On Node 26, the garbage collection of an open file ends the thread, which fails a later task.
+ * Runs a snarkjs function, and then closes any files that it opened. snarkjs leaks them when it throws, for
+ * example on a wrong PLONK witness. On Node 26, garbage-collecting an open file handle kills the thread,
+ * which would fail a later task.
  */
 export async function closingFiles<Result>(run: () => Promise<Result>): Promise<Result> {
   const { open } = fs.promises;
