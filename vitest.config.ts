@@ -8,19 +8,26 @@ import { MAX_TEST_WORKERS } from "./test/support/ports.ts";
 import { Skips } from "./test/support/skips.ts";
 import { SlowestFirst } from "./test/support/slowest-first.ts";
 
-// What Node has compiled once, every process of the tests and every one that they start takes from there.
+// Share Node's compile cache among all test processes and their children.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
 
-/** Their tests leave nothing in modules that another file could notice, unless they replace a module. */
+/**
+ * Test files that can share loaded modules, because they leave no module state behind. Files that replace a
+ * module are excluded separately.
+ */
 const SHARING =
   /^test\/(raft|state-machine|proofs|api|dashboard|replica|cluster|cli|client|files|backup|upgrade|docs)\/|^test\/router\/.*\.cluster\./;
 const REPLACES_A_MODULE = /\bvi\.(mock|doMock)\(|\b(sharedThread|installPoseidon)\b/;
-/** Node loads these itself, because Vite makes each use of an import slower. So they cannot use `vi.mock`. */
+/**
+ * Test files that Node loads directly, because Vite slows down every access to an import. As a result, they
+ * can't use `vi.mock`.
+ */
 const NATIVE = /^test\/simulated-fleet\//;
 
 /**
- * A process of its own costs a file most of a second. So the files of a project `…-shared` share processes and modules,
- * and those of `unit-reloaded` share processes, but load our modules again.
+ * Assigns a test file to a Vitest project. Starting a process per file costs almost a second, so files in
+ * `…-shared` projects share both processes and modules. Files in `unit-reloaded` share processes, but reload
+ * our modules.
  */
 function projectOf(file: string): string {
   const layer = layerOf(file);
@@ -30,27 +37,27 @@ function projectOf(file: string): string {
   return layer === "unit" ? "unit-reloaded" : layer;
 }
 
-/** A trial names its own file, which is in no layer. */
+/** Trials set TRIAL_FILE to run a file that isn't part of the regular test suite. */
 const { TRIAL_FILE = "{test,bench/test}/**/*.test.ts" } = process.env;
 const projects = Map.groupBy(
   globSync(TRIAL_FILE, { cwd: import.meta.dirname, exclude: ["**/node_modules"] }),
   projectOf,
 );
 
-/** A file for the results as JSON. */
+/** If set, the path to which the results are written as JSON. */
 const { TEST_REPORT } = process.env;
 
 export default defineConfig({
   test: {
     globalSetup: ["test/support/bundles.ts"],
-    // These end only what hangs: on a busy machine a single proof can take half a minute.
+    // These timeouts are only meant to catch hangs. On a busy machine, a single proof can take half a minute.
     testTimeout: 120_000,
     hookTimeout: 120_000,
-    // A process that is paused for a second would exceed the default.
+    // With the default timeout, a process that stalls for one second would fail the test.
     expect: { poll: { timeout: 15_000 } },
-    // A test's cluster needs a core beside the test, or it misses its heartbeats.
+    // Allow two cores per test file, because a test's cluster misses heartbeats without a core of its own.
     maxWorkers: Math.min(MAX_TEST_WORKERS, Math.max(2, Math.floor(availableParallelism() / 2))),
-    // Concurrent tests start a cluster each.
+    // Keep this low, because each concurrent test starts its own cluster.
     maxConcurrency: 3,
     sequence: { sequencer: SlowestFirst },
     silent: "passed-only",

@@ -1,7 +1,8 @@
 /**
- * A backlog of large inputs, with the default limits and a heap of 128 MB for the router and three replicas: filled, killed and
- * started, copied to a new replica, and handed out. The same with a tenth of the tasks comes first, for comparison. Times are
- * processor time of workerd. The storage needs four times the size of the inputs.
+ * Benchmarks a backlog of large inputs, with the default limits and a 128 MB heap shared by the router and
+ * three replicas. It fills the queue, kills and restarts the process, copies the state to a new replica, and
+ * leases out every task. A run with a tenth of the tasks provides the baseline. Times are workerd's CPU time.
+ * It needs disk space for four times the size of the inputs.
  *
  *     node bench/backlog.ts [--tasks 20000] [--bytes 60000]
  */
@@ -41,7 +42,10 @@ async function fill({ client }: Group, tasks: number): Promise<void> {
   }
 }
 
-/** The new replica leads afterwards, so that the tasks are handed out from its copy. */
+/**
+ * Replaces a follower and makes the new replica the leader, so that tasks are then served from its copy of
+ * the state.
+ */
 async function replaceFollower(group: Group): Promise<void> {
   const { client } = group;
   const leader = await group.leader();
@@ -60,13 +64,13 @@ async function replaceFollower(group: Group): Promise<void> {
   await client.cluster.transferLeadership(node_id);
 }
 
-/** Nobody can prove these tasks, so each is failed for good once its input has arrived. */
+/** Leases every task and checks its input. The tasks can't be proved, so each is then failed permanently. */
 async function handOut({ client }: Group, tasks: number): Promise<void> {
   const { vk_hash } = await client.circuits.get(CIRCUIT);
   const received = new Set<unknown>();
   const work = async (worker_id: string): Promise<void> => {
     for (let boot = 0; ; boot++) {
-      // A new process each time, because a worker that fails all its tasks is paused.
+      // Use a new boot ID each time, because a worker that fails all its tasks is paused.
       const boot_id = `boot-${boot}`;
       await client.workers.register({
         worker_id,

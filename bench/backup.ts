@@ -30,7 +30,7 @@ const { values } = parseArgs({
 const root = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-backup-")));
 const program = (checkout: string): string => join(checkout, "cli/troika.js");
 
-/** Returns the seconds that the command has taken. */
+/** Runs a CLI command and returns its duration in seconds. */
 function timed(checkout: string, ...args: readonly string[]): number {
   const began = performance.now();
   execFileSync(process.execPath, [program(checkout), ...args], { cwd: root, stdio: "pipe" });

@@ -76,7 +76,7 @@ function report(what: string, figure: number, unit: string): void {
   console.log(`${what.padEnd(52)} ${figure.toFixed(2).padStart(9)} ${unit}`);
 }
 
-/** The time for a proof of each circuit in one thread, and the memory with all keys loaded. */
+/** Measures each circuit's single-threaded proving time, and the memory in use as their keys are loaded. */
 async function measureCircuits(): Promise<void> {
   const prover = createProver({ threads: 1 });
   for (const circuit of circuits.values()) {

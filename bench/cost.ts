@@ -1,14 +1,17 @@
 /**
- * Estimates what a group costs on Cloudflare. It runs the deployed Worker on plain workerd, counts every billed
- * resource (bench/counting) and applies the price list.
+ * Estimates what a cluster costs on Cloudflare. It runs the production Worker on plain workerd, counts every
+ * billed resource (bench/counting) and applies the price list.
  *
  *     node bench/cost.ts [--seconds 60] [--idle 5] [--only steady,provers,bursts,idle,retention,profiles]
  *
- * `steady`: tasks one by one, as many a second as make 1, 10 and 100 million a month, through a pool that proves
- * nothing. `provers`: ten provers that are always busy, with proofs of `--seconds` each.
- * `bursts`: batches of 100 as fast as they go, then no requests. `idle`: `--idle` minutes with the pool
- * connected, after the first. `retention`: what is deleted for its age. `profiles`: ten million a month under each
- * PROFILE. Every count ends with a checkpoint, so that nothing is left unwritten. Loopback only.
+ * - `steady`: single no-op tasks, at rates of 1, 10 and 100 million a month.
+ * - `provers`: ten provers that are always busy, with proofs that take `--seconds` each.
+ * - `bursts`: batches of 100 at full speed, followed by no requests.
+ * - `idle`: `--idle` minutes with a pool connected, after one minute to settle.
+ * - `retention`: includes the cost of deleting expired records.
+ * - `profiles`: ten million tasks a month under each PROFILE.
+ *
+ * Each load ends with a checkpoint, so that deferred writes are counted. All traffic stays on loopback.
  */
 
 import { setTimeout as pause } from "node:timers/promises";
@@ -35,9 +38,12 @@ const PROFILES = ["latency", "balanced", "throughput", "geo", "cloudflare"] as c
 const SETTLE_MS = 60_000;
 const RETENTION_MS = 5_000;
 const PROVERS = 10;
-/** For each task, as `retention` counts them. */
+/** Rows deleted per task, as measured by the `retention` scenario. */
 const ROWS_DELETED = 6.1;
-/** Assumed: a finished task with a Groth16 proof, its verification, any request in the router, and a log record with its metadata. */
+/**
+ * Assumed values for the size of a finished task with a Groth16 proof, the CPU time to verify it, the
+ * router's CPU time per request, and the size of a log record with its metadata.
+ */
 const TASK_BYTES = 1_800;
 const VERIFICATION_MS = 20;
 const REQUEST_MS = 1;
@@ -71,7 +77,7 @@ interface Sample {
 }
 
 function counting(variables: Readonly<Record<string, string>> = {}): Promise<Workerd> {
-  // As text, each record of the log is one line.
+  // Use the text format, in which each log record is one line.
   return startTroika(
     { ...(deployed.vars as Record<string, string>), LOG_FORMAT: "text", ...variables },
     [],
@@ -114,7 +120,7 @@ interface Spent extends Omit<Counts, "rows" | "object_requests" | "peer_bytes"> 
   readonly database_bytes: number;
 }
 
-/** What was spent between two samples. */
+/** Returns the resources consumed between two samples. */
 function spent(before: Sample, after: Sample): Spent {
   const plain = (name: "worker_requests" | "alarms" | "messages" | "awake_ms") =>
     after.counts[name] - before.counts[name];
@@ -132,7 +138,7 @@ function spent(before: Sample, after: Sample): Spent {
   };
 }
 
-/** In the units of the bill. Messages of WebSockets count twenty to a request. */
+/** Converts raw counts to billing units. Twenty WebSocket messages are billed as one request. */
 function used(one: Spent): Used {
   const invocations = sum(one.object_requests) + one.alarms + one.messages + one.worker_requests;
   const log_bytes = LOG_RECORD_BYTES * (one.log_records + (logsInvocations ? invocations : 0));
@@ -148,7 +154,10 @@ function used(one: Spent): Used {
   };
 }
 
-/** `factor` times what was counted, and what a short run of `noop` does not show of a month with so many tasks. */
+/**
+ * Extrapolates to a month by scaling the counts by `factor`. Adds the costs that a short `noop` run doesn't
+ * incur: deletions, verification and storage.
+ */
 function monthOf(one: Spent, factor: number, tasks: number): Used {
   const counted = times(used(one), factor);
   return {
@@ -188,7 +197,7 @@ const TASK_COLUMNS = [
   "processor, ms (all)",
 ];
 
-/** As {@link TASK_COLUMNS}. */
+/** Formats the task count, followed by the per-task values for {@link TASK_COLUMNS}. */
 function taskCells(one: Spent, tasks: number): readonly string[] {
   const { peers = 0 } = one.object_requests;
   const counts = [
@@ -219,7 +228,10 @@ function expectNotFound(error: unknown): void {
 
 let contents = 0;
 
-/** Submits the tasks one by one at an even rate. When the last is completed, it writes a checkpoint. */
+/**
+ * Submits tasks one at a time at a steady rate, waits for them to complete, and forces a checkpoint. Returns
+ * the resources consumed.
+ */
 async function paced(troika: Workerd, per_second: number, tasks: number): Promise<Spent> {
   const client = createClient({ url: troika.url, retry_for_ms: 60_000 });
   const completed = async (): Promise<number> => {
@@ -249,7 +261,7 @@ async function withPool<Result>(
   const troika = await counting(variables);
   const pool = startPool(troika.url, "cost-pool", 2);
   try {
-    // The pool is there when it has completed its first task.
+    // Run one task to make sure that the pool is ready.
     await paced(troika, 1, 1);
     return await run(troika);
   } finally {
@@ -286,7 +298,10 @@ if (wanted.has("steady")) {
   }
 }
 
-/** Registers a prover. The result takes one task through its life, with heartbeats for `seconds` in place of a proof. */
+/**
+ * Registers a simulated prover. The returned function submits, leases and completes one task, sending
+ * heartbeats for `seconds` instead of proving.
+ */
 async function longProver(url: string, http: Http, worker_id: string): Promise<() => Promise<void>> {
   const boot_id = crypto.randomUUID();
   const circuits = [{ name: "noop", vk_hash: await vkHash(url) }];
@@ -363,7 +378,7 @@ if (wanted.has("idle")) {
     await pause(SETTLE_MS);
     const before = await sample(troika);
     await pause(Number(flags.idle) * 60_000);
-    // Metrics are requests of ours to the replicas, and do not wake them.
+    // Our own metrics requests don't wake the replicas, but they are counted, so subtract them.
     const one = spent(before, await sample(troika));
     const { "/observe": ours = 0, ...object_requests } = one.object_requests;
     const worker_requests = one.worker_requests - REPLICAS.length;
@@ -375,7 +390,7 @@ if (wanted.has("idle")) {
 }
 
 if (wanted.has("retention")) {
-  // An idle group deletes nothing.
+  // Keep the cluster awake, because an idle cluster doesn't delete expired records.
   const troika = await counting({ RETENTION_MS: String(RETENTION_MS), SLEEP_AFTER_MS: "0" });
   try {
     const http = httpTo(troika.url, 64);

@@ -29,7 +29,7 @@ const GROWTH_MB_MAX = 200;
 const CONSTRAINT_BYTES = 578;
 const PART_BYTES = 8 * 2 ** 20;
 const TICKS_PER_S = 100;
-/** After this time, the processes have finished their start and have given back its memory. */
+/** How long to wait for the processes to start up and release the memory that they used for it. */
 const SETTLE_MS = 15_000;
 const scratch = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-disk-store-")));
 
@@ -44,7 +44,7 @@ function troika(checkout: string, ...args: readonly string[]) {
   };
 }
 
-/** Returns the fields of `/proc/PID/stat`, from the state on, of a process and all its descendants. */
+/** Returns the `/proc/PID/stat` fields of a process and all its descendants, starting at the state field. */
 function family(pid: number | undefined): readonly (readonly number[])[] {
   const all = readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
@@ -68,7 +68,7 @@ function family(pid: number | undefined): readonly (readonly number[])[] {
 }
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
-/** The time includes that of children which have ended. */
+/** Returns the CPU time of this process and its descendants, including those that have exited. */
 const processorSeconds = (): number =>
   sum(family(process.pid).flatMap((fields) => fields.slice(11, 15))) / TICKS_PER_S;
 

@@ -6,9 +6,9 @@ import { linksMissing } from "../test/support/links.ts";
 import { startWorkerd } from "../test/support/workerd.ts";
 
 export interface Failure {
-  /** When it began. */
+  /** When the failure began, according to `performance.now()`. */
   readonly since: number;
-  /** The one that failed; absent if all did. */
+  /** The replica that failed. Omitted if all of them did. */
   readonly replica?: string;
   cure(): Promise<void> | void;
 }
@@ -16,9 +16,12 @@ export interface Failure {
 export interface FailingCluster {
   readonly group: Group;
   readonly kinds: readonly string[];
-  /** The address of the router beside a replica. */
+  /** Returns the URL of the router that runs in the same process as a replica. */
   routerOf(replica: string): string;
-  /** Makes the leader fail. On hosts, `before` runs when the leader has been chosen. */
+  /**
+   * Makes the leader fail. In a multi-process cluster, `before` runs after the victim is chosen and before it
+   * fails.
+   */
   fail(kind: string, before?: () => Promise<void>): Promise<Failure>;
   close(): Promise<void>;
 }
@@ -27,7 +30,10 @@ function unknown(kind: string): never {
   throw new Error(`there is no failure of the kind ${kind}`);
 }
 
-/** Replicas are stopped, isolated and reset by requests; `kill` ends the process of all. */
+/**
+ * Starts a single-process cluster. Replicas are stopped, isolated and reset through the fault API, and `kill`
+ * takes down all of them.
+ */
 export async function oneProcess(): Promise<FailingCluster> {
   const workerd = await startWorkerd({ LOCAL_PORT_BASE: "8090", BENCH: "on" });
   const group = new Group(workerd.url);
@@ -54,7 +60,9 @@ export async function oneProcess(): Promise<FailingCluster> {
   };
 }
 
-/** The process of the leader is killed or frozen, its link is cut, or it loses its directory. */
+/**
+ * Starts a three-process cluster whose leader can be killed, frozen, partitioned or made to lose its storage.
+ */
 export async function threeProcesses(): Promise<FailingCluster> {
   const missing = linksMissing();
   if (missing !== undefined) console.log(`links are not cut: ${missing}`);
@@ -92,7 +100,7 @@ export async function threeProcesses(): Promise<FailingCluster> {
   };
 }
 
-/** Adds a replica again that has lost its storage, under its name. */
+/** Re-adds a replica that has lost its storage, under the same name. */
 async function replace({ client }: Group, replica: string): Promise<void> {
   const isLost = async () => String((await client.health(replica)).reason).startsWith("storage lost");
   await eventually(`${replica} reports its loss`, isLost, 30_000);

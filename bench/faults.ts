@@ -1,17 +1,20 @@
 /**
- * Causes failures at random moments under a steady, mixed load. It measures the time from a failure to the next
- * acknowledged write, and counts broken guarantees, which must be zero: a keyed event lost, doubled or in another order
- * somewhere, a stream with a gap, an operation that took effect twice or never, a submission that became two tasks, a
- * task with two results or none, a read older than an acknowledged write.
+ * Injects failures at random times under a steady, mixed load. It measures the time from each failure to the
+ * next acknowledged write, and fails if it finds any of these violations:
+ *
+ * - An event with an idempotency key is lost, duplicated or reordered, or a stream has a gap.
+ * - An operation takes effect twice or never.
+ * - A submission creates two tasks, or a task has two results or none.
+ * - A read misses an acknowledged write.
  *
  *     node bench/faults.ts [--rounds 20] [--kinds stop,isolate,reset,kill] [--seconds 3600] [--no-proofs]
  *     node bench/faults.ts --hosts [--rounds 20] [--kinds kill,freeze,cut,lose] [--no-proofs]
  *
- * After `--seconds` no further round begins. With `--hosts` the replicas are in three processes, as on three hosts, and
- * that of the leader fails. `cut` disconnects it, which needs root.
+ * No new round starts after `--seconds`. With `--hosts`, each replica runs in its own process, and the
+ * leader's process is the one that fails. `cut` disconnects it from the network, which requires root.
  *
- * Beside tasks that prove nothing, the worker pool proves Merkle paths. Traffic goes to 127.0.0.1 only; the run ends by
- * itself.
+ * In addition to the no-op tasks, a pool proves real Merkle paths. Traffic goes only to 127.0.0.1, and the
+ * run exits automatically.
  */
 import { parseArgs } from "node:util";
 import { longestGap, REPLICAS, recovery } from "../test/support/group.ts";
@@ -35,7 +38,7 @@ const { values: flags } = parseArgs({
   },
 });
 const rounds = Number(flags.rounds);
-/** No round begins later. */
+/** No new round starts after this time. */
 const until = performance.now() + Number(flags.seconds) * 1_000;
 
 const cluster = await (flags.hosts ? threeProcesses() : oneProcess());
@@ -50,7 +53,7 @@ function shown(times: readonly number[]): string {
   return `median ${median?.toFixed(0) ?? "-"} ms, max ${sorted.at(-1)?.toFixed(0) ?? "-"} ms`;
 }
 
-/** Milliseconds until a replica that has just returned shows what was acknowledged before. */
+/** Returns how many milliseconds a recovered replica takes to catch up to the last acknowledged write. */
 async function caughtUp(router: string, replica: string): Promise<number> {
   const since = performance.now();
   const last = load.acknowledged.at(-1);

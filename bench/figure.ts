@@ -6,7 +6,7 @@ export interface Figure {
   readonly better: "higher" | "lower";
   readonly must?: number;
   readonly goal?: number;
-  /** One for each round: the figure is their median, its spread the lowest and the highest. */
+  /** One sample per round. We report their median, minimum and maximum. */
   readonly samples: readonly number[];
 }
 
@@ -17,7 +17,9 @@ export interface Section {
 }
 
 export interface Bench {
-  /** Fewer and shorter rounds, smaller stores: names of figures say so where it matters. */
+  /**
+   * Runs fewer and shorter rounds with less stored data. Where that affects a figure, its name reflects it.
+   */
   readonly quick: boolean;
   readonly rounds: number;
   /** The length of one round. */

@@ -1,8 +1,11 @@
 /**
- * Files on plain workerd with SeaweedFS: `node bench/files.ts [--only speed|size] [--mb 2000]`. Linux only.
+ * Benchmarks file transfers on plain workerd with SeaweedFS. Linux only.
  *
- * `speed` sends the same parts straight to the store and through the router, in turn. `size` sends one file from the command line to a
- * pool and a twentieth of it back, through connections that are cut and past leaders that fail, and watches the memory of each process.
+ *     node bench/files.ts [--only speed|size] [--mb 2000]
+ *
+ * `speed` compares transferring the same parts directly to the store and through the router. `size` sends one
+ * large file from the CLI to a pool, and a twentieth of it back, while connections drop and leaders fail. It
+ * tracks each process's peak memory.
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -68,7 +71,7 @@ async function speedRound(
   const checked = performance.now() - began;
   let bytes = 0;
   const down = await timed(async () => {
-    // One part ahead, like the router.
+    // Prefetch one part, as the router does.
     const answers: Promise<Response>[] = [];
     for (const nth of keys.keys()) {
       for (const key of keys.slice(answers.length, nth + 2)) answers.push(s3.fetch(key));
@@ -92,7 +95,7 @@ async function speed(): Promise<void> {
       );
 }
 
-/** Zero once the process has ended. */
+/** Returns a process's peak resident memory, or zero if it has exited. */
 function peakMb(pid: number | undefined): number {
   try {
     return Math.round(
@@ -126,7 +129,7 @@ async function size(): Promise<void> {
   const run = ["dd", "if={file:data}", "of={output}", `bs=${MB}`, `count=${result_mb}`];
   writeFileSync(join(folder, "provers.json"), JSON.stringify({ circuits: { head: { run } } }));
 
-  // So often that each of the four transfers is cut.
+  // Drop connections often enough to interrupt each of the four transfers.
   const cut_every = Math.max(0.9 * result_mb, 50) * MB;
   const seen = { bytes: 0, cuts: 0, leaders: 0 };
   let failing = Promise.resolve();

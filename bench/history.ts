@@ -1,6 +1,7 @@
 /**
- * The bytes that one replica writes for a task, as its history of ended tasks grows. They are those that the kernel counts for
- * the process (`write_bytes`), in five rounds of 2,000 tasks with empty proofs around each size.
+ * Measures how many bytes one replica writes per task as its history of finished tasks grows. At each history
+ * size, it runs five rounds of 2,000 tasks with empty proofs, and reads the kernel's `write_bytes` counter
+ * for the process.
  *
  *     npx node bench/history.ts [--tasks 12000,120000]
  */

@@ -1,19 +1,22 @@
 /**
- * Runs a moderate, mixed load for an hour while failures occur every few seconds. It checks that memory and log do not
- * grow, and that every guarantee holds: no acknowledged write lost, every task ended, keyed events once and in one
- * order on every replica, reads and races for one thing explained by some order.
+ * A soak test that runs a moderate, mixed load for an hour and injects a failure every few seconds. It checks
+ * that memory and the log stay bounded, no acknowledged write is lost, every task finishes, events with
+ * idempotency keys appear once and in the same order on every replica, and reads and racing writes are
+ * linearizable.
  *
  *     node bench/hour.ts [--minutes 60] [--every 10] [--out .troika/hour]
  *
- * Every `--every` seconds a line is written to `OUT.jsonl`: memory of the process (RSS) and of the isolate (V8's heap;
- * once a minute after a full collection), log, tables and rates; and a line for each failure. At the end they become
- * `OUT.svg`.
+ * Every `--every` seconds, it appends a sample to `OUT.jsonl` with the process's RSS, V8's heap size (after a
+ * full GC once a minute), log and table sizes, and rates. Failures are recorded there too. At the end, it
+ * plots the data in `OUT.svg`.
  *
- * A replica is stopped, isolated, reset or degraded (messages late and lost) for up to three seconds, one at a time.
- * The process is killed with `kill -9` about once a minute in the first fifth only: then the same one lives to the end,
- * so that memory which grows has the time to show. The log has to stay below MAX_LOG_ENTRIES. Memory is judged where
- * there is an hour's worth of it: the median of the last quarter against that of the second. Loopback only; it ends
- * what it starts.
+ * One replica at a time is stopped, isolated, reset or degraded (delayed and dropped messages) for up to
+ * three seconds. During the first fifth of the run, the process is also killed with `kill -9` about once a
+ * minute. After that it is left running, so that a leak has time to show.
+ *
+ * The log must stay within MAX_LOG_ENTRIES. In runs of at least `JUDGED_MINUTES`, median memory use in the
+ * last quarter is checked against the second quarter. The test uses only loopback, and stops every process
+ * that it starts.
  */
 import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -43,13 +46,13 @@ const READERS = 3;
 const WRITE_PAUSE_MS = 200;
 const BATCH_ITEMS = 20;
 const PROOF_EVERY_MS = 5_000;
-/** Between failures, and how long one lasts. */
+/** The average time between failures, followed by the maximum time for which one is held. */
 const CALM_MS = 4_000;
 const HELD_MS = 3_000;
 const KILLED_SHARE = 0.2;
 const KILL_EVERY_MS = 60_000;
 const COLLECT_EVERY = 6;
-/** Growth from the second to the last quarter beyond which memory is not flat. */
+/** Memory may grow by at most this factor from the second quarter of the run to the last. */
 const FLAT = 1.25;
 const JUDGED_MINUTES = 30;
 
@@ -64,7 +67,7 @@ interface Failure {
   readonly kind: Fault["action"] | "kill";
   readonly replica?: string;
   readonly led?: boolean;
-  /** Until the next acknowledged write that was sent after it. */
+  /** The time from the failure until a write sent after it was acknowledged. */
   readonly recovery_ms: number;
 }
 
@@ -178,7 +181,10 @@ function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? Number.NaN;
 }
 
-/** Compares the last quarter with the second one, in which nothing is killed any more. */
+/**
+ * Returns the ratio of the last quarter's median to the second quarter's. The first quarter is skipped
+ * because the process is still being killed then.
+ */
 function growth(of: (line: Line) => number | null): number {
   const within = (from: number, to: number) =>
     median(

@@ -1,9 +1,10 @@
 /**
- * Lets three hosts become idle, makes the leader's host fail, and measures one write at another host, which is not repeated.
+ * Measures failover in an idle cluster. It lets three hosts go idle, fails the leader's host, and times a
+ * single write through another host, without retries.
  *
  *     node bench/idle-faults.ts [--rounds 5] [--kinds kill,freeze,cut]
  *
- * `cut` needs root. Traffic stays on this machine, and the run ends by itself.
+ * `cut` requires root. Traffic stays on this machine, and the run exits automatically.
  */
 import { parseArgs } from "node:util";
 import { eventually } from "../test/cluster/harness.ts";
@@ -21,7 +22,7 @@ const { group } = cluster;
 const write = (options = {}) => group.client.events.append({ Critical: { Measured: {} } }, options);
 
 async function becomeIdle(): Promise<void> {
-  // The router then knows the leader, so it asks no follower.
+  // After this write the router knows the leader, so it won't send the measured write to a follower first.
   await write();
   await eventually("the cluster is idle", async () => (await group.client.health()).raft.asleep, 30_000);
 }

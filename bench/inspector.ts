@@ -1,4 +1,4 @@
-/** A session of the inspector's protocol with Node, or with a workerd that was started with `--inspector-addr`. */
+/** A V8 inspector protocol client for Node, or for a workerd started with `--inspector-addr`. */
 import { WebSocket } from "undici";
 
 interface Waiting {

@@ -1,4 +1,4 @@
-/** A worker pool beside a measurement: a process of its own. */
+/** Runs a worker pool in a child process during a benchmark. */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -7,11 +7,11 @@ import { endsWithUs } from "../test/support/children.ts";
 
 export interface Pool {
   readonly pid: number;
-  /** Lets it finish what it has begun. */
+  /** Stops the pool gracefully, letting it finish its running proofs. */
   close(): Promise<void>;
 }
 
-/** @param threads that prove at once */
+/** Starts a pool that runs up to `threads` proofs concurrently. */
 export function startPool(
   url: string,
   worker_id: string,

@@ -5,9 +5,12 @@
  */
 
 interface Price {
-  /** In the plan. */
+  /** The amount that the plan includes at no extra charge. */
   readonly included: number;
-  /** What exceeds the plan is rounded up to whole units. Where Cloudflare does not round, this errs by one unit at most. */
+  /**
+   * The billing unit. Usage beyond the plan is rounded up to a multiple of it, which overestimates by at most
+   * one unit where Cloudflare doesn't round.
+   */
   readonly unit: number;
   readonly dollars: number;
 }
@@ -36,7 +39,7 @@ export const MONTH_S = 730 * 3_600;
 export type Meter = keyof typeof PRICES;
 export type Used = Readonly<Record<Meter, number>>;
 
-/** Beyond what the plan includes, and what the plan costs. */
+/** Returns each meter's charge for usage beyond the plan, and a total that includes the plan's base fee. */
 export function bill(used: Used): Readonly<Record<Meter, number>> & { readonly total: number } {
   const costs: Record<Meter, number> = { ...used };
   let total = PLAN;

@@ -1,12 +1,18 @@
 /**
- * Groups on plain workerd under Cloudflare's rules (test/support/production-worker.ts). They mostly wait, so they run side by side.
+ * Benchmarks clusters on plain workerd under simulated Cloudflare conditions
+ * (test/support/production-worker.ts). The clusters spend most of their time waiting, so they run
+ * concurrently.
  *
  *     node bench/production.ts [--only waking,snapshot,failover] [--profile cloudflare] [--seconds 60]
  *
- * `waking`: for nine pairs of round trip and write time, the first write after hibernation, and elections under the load that
- * follows. `snapshot`: a new member downloads 30 MB without client traffic, by each rule of call depth. `failover`: the next write
- * after the leader falls silent or is reset. Exit code 1 if waking takes over 15 s, a leader is lost, or a call is too deep.
- * `stall_ms` is the longest time for which the machine held the whole process up.
+ * - `waking` times the first write after hibernation and counts elections under the load that follows, for
+ *   nine combinations of network and write latency.
+ * - `snapshot` has a new replica download 30 MB with no client traffic, under each model of the call depth
+ *   limit.
+ * - `failover` times the next write after the leader is isolated or reset.
+ *
+ * Exits with 1 if waking takes over 15 s, an unexpected election occurs, or a call exceeds the depth limit.
+ * `stall_ms` reports the longest time that the whole process was stalled.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -31,10 +37,10 @@ const { values: flags } = parseArgs({
 
 interface Subject {
   readonly group: Group;
-  /** Repeats a write until it is acknowledged, and returns how many milliseconds that took. */
+  /** Retries a write until it is acknowledged, and returns the elapsed milliseconds. */
   write(text?: string): Promise<number>;
   observed(): Promise<Observed>;
-  /** How many lines of the log contain this. */
+  /** Counts the log lines that contain `text`. */
   logged(text: string): number;
 }
 

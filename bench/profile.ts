@@ -26,7 +26,7 @@ const { values: flags, positionals } = parseArgs({
 
 interface Workload {
   readonly connections: number;
-  /** For so many seconds; says what was done in them. */
+  /** Runs the workload for `seconds`, and returns a summary of its throughput. */
   readonly run: (http: Http, seconds: number) => Promise<string>;
 }
 
@@ -71,7 +71,7 @@ interface Profile {
   readonly samples: readonly number[];
 }
 
-/** Share of the samples by function: alone, and with all that it calls. */
+/** Returns each function's self and total (including callees) share of the samples. */
 function shares({ nodes, samples }: Profile): readonly (readonly [string, number, number])[] {
   const alone = new Map<number, number>();
   for (const id of samples) alone.set(id, (alone.get(id) ?? 0) + 1);

@@ -12,13 +12,18 @@ const CHECK_MS = 180_000;
 export interface RealProofs {
   /** Tasks accepted so far. */
   readonly submitted: () => number;
-  /** Stops submitting, waits for every task, ends the pool and returns a description of each failure. */
+  /**
+   * Stops submitting, waits for every task, shuts down the pool and returns a description of each failure.
+   */
   finish(): Promise<readonly string[]>;
-  /** Stops submitting and ends the pool, without waiting for every task. */
+  /** Stops submitting and shuts down the pool without waiting for the remaining tasks. */
   close(): Promise<void>;
 }
 
-/** A pool of one thread, and a new Merkle path every so often, once the last one is proved. */
+/**
+ * Starts a single-threaded pool and submits Merkle tasks one at a time, waiting `every_ms` after each one
+ * finishes.
+ */
 export function startRealProofs(client: Client, url: string, every_ms: number): RealProofs {
   const pool = startPool(url, "bench-pool");
   const ids: string[] = [];

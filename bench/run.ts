@@ -1,14 +1,13 @@
 /**
- * The figures of docs/reference/benchmarks.md, measured on this machine and on loopback: ours beside etcd's and NATS's, driven by
- * the same generator in turn, several times.
+ * Measures the figures in docs/reference/benchmarks.md on this machine, over loopback. The same load
+ * generator drives Troika, etcd and NATS alternately for several rounds.
  *
  *     npm run bench [-- --quick] [-- --json] [-- --only single,batch]
- *
  *     npm run bench -- --against REF [--pairs 10] [--only single-32,batch] [--json]
  *
- * A figure is the median of its rounds; its spread is the lowest and the highest. Ratios are made within each round.
- * `--against` compares this checkout with another commit instead, and fails if this checkout is slower: see
- * against/against.ts. Every program that was started is ended.
+ * Each figure is the median of its rounds, reported with the minimum and maximum. Ratios are computed within
+ * each round. `--against` instead compares this checkout with another commit, and fails if this checkout is
+ * slower (see against/against.ts). All child processes are stopped before exit.
  */
 
 import { parseArgs } from "node:util";
@@ -36,7 +35,7 @@ const { values: flags } = parseArgs({
   },
 });
 
-/** Those that `--only` names, or all. */
+/** Returns the benchmarks selected by `--only`, or all of them by default. */
 function chosen<Named extends { readonly name: string }>(all: readonly Named[]): readonly Named[] {
   const names = all.map(({ name }) => name);
   const wanted = flags.only?.split(",") ?? names;
@@ -45,7 +44,7 @@ function chosen<Named extends { readonly name: string }>(all: readonly Named[]):
   return all.filter(({ name }) => wanted.includes(name));
 }
 
-// Where objects are asked for, nothing else is written.
+// With `--json`, send notes to stderr so that stdout contains only JSON.
 const note = (text: string) => (flags.json ? console.error(text) : console.log(`# ${text}`));
 
 if (flags.against !== undefined) {

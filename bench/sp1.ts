@@ -1,6 +1,7 @@
 /**
- * Twenty completions with SP1's compressed proofs at once, all at the router of the leader's host, which shares its thread with the
- * replica. It reports their time, the elections, and how much the memory of that process grows. It needs SeaweedFS.
+ * Sends twenty concurrent completions with compressed SP1 proofs to the leader's host, where the router and
+ * the replica share a thread. Reports the elapsed time, the number of elections and the process's memory
+ * growth. Requires SeaweedFS.
  *
  *     WEED=$(command -v weed) PROFILE=balanced npx node bench/sp1.ts
  */
@@ -19,7 +20,7 @@ const AT_ONCE = 20;
 const ROUNDS = 5;
 const { PROFILE = "balanced" } = process.env;
 
-/** Leaves out the pages of workerd's own program. */
+/** Returns a process's anonymous resident memory, which excludes the pages of the workerd binary. */
 function megabytesOf(pid: number): number {
   return Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_000;
 }
@@ -28,7 +29,7 @@ const directory = directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-bench-"
 const worker = { directory, wasm: await writeWorker(directory) };
 const store = await startS3();
 
-/** Each round has new hosts, so it includes the first proof, which is the slowest. */
+/** Runs one round on fresh hosts, so that it includes the first verification, which is the slowest. */
 async function round(): Promise<{ seconds: number; elections: number; megabytes: number }> {
   const cluster = await startHosts({ worker, variables: { ...store.variables, PROFILE } });
   try {

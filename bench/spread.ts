@@ -1,6 +1,7 @@
 /**
- * The processor time of the leader's host for a verified task, on three hosts: if all pools use that host's address, and if they
- * spread over all addresses as a pool does. Workers deliver prepared proofs.
+ * Measures the CPU time per verified task on the leader's host in a three-host cluster. It compares sending
+ * all workers to that host with spreading them over all hosts, as pools do. The workers deliver precomputed
+ * proofs.
  *
  *     npx node bench/spread.ts
  */
@@ -33,7 +34,7 @@ try {
     await run(TASKS);
     return (processorMs(leader.pid) - before) / TASKS;
   };
-  // All routers compile their verifier.
+  // Warm up, so that every router compiles its verifier.
   await leaderMs(true);
   const ratios: number[] = [];
   while (ratios.length < ROUNDS) {

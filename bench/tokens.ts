@@ -1,6 +1,7 @@
 /**
- * Submissions a second with a token that the cluster stores, beside a token of `TROIKA_TOKENS`. One cluster with 1,000 stored tokens serves
- * both in turn, over 32 connections. The figures are the ratios of each pair.
+ * Compares submission throughput with a token stored in the cluster and with one from `TROIKA_TOKENS`. It
+ * alternates between them on one cluster with 1,000 stored tokens, over 32 connections, and reports the ratio
+ * within each pair.
  *
  *     npx node bench/tokens.ts
  */
@@ -35,7 +36,7 @@ try {
   await measure("variable");
   const pairs = [];
   for (let nth = 0; nth < PAIRS; nth++) {
-    // The backlog grows, so each kind goes first in turn.
+    // Alternate which token goes first, so that the growing backlog doesn't bias the result.
     const early = nth % 2 === 0 ? await measure("stored-0") : undefined;
     const variable = await measure("variable");
     pairs.push({ variable, stored: early ?? (await measure("stored-0")) });

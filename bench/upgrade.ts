@@ -1,10 +1,11 @@
 /**
- * A rolling upgrade of three hosts, from the first commit that runs there to this checkout. Measures the longest time between two
- * acknowledged writes, and counts broken guarantees as `faults.ts` does: there must be none.
+ * Performs a rolling upgrade of three hosts, from the first commit that supports self-hosting to this
+ * checkout. It measures the longest gap between acknowledged writes, and fails on the same guarantee
+ * violations as `faults.ts`.
  *
  *     node bench/upgrade.ts [--rounds 5]
  *
- * Each round begins with a new cluster. Traffic goes to 127.0.0.0/8 only; the run ends by itself.
+ * Each round uses a fresh cluster. Traffic goes only to 127.0.0.0/8, and the run exits automatically.
  */
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -15,7 +16,7 @@ import { buildHostWorker, startHosts } from "../test/support/hosts.ts";
 import { rollingUpgrade } from "../test/support/rolling-upgrade.ts";
 import { unpackHostWorker } from "../test/upgrade/recorded.ts";
 
-/** The first commit that runs on hosts. */
+/** The first commit that supports self-hosting. */
 const FIRST = "f673a3f";
 
 const { values: flags } = parseArgs({ options: { rounds: { type: "string", default: "5" } } });

@@ -1,4 +1,7 @@
-/** The load of provers that need no time: each task is completed with another valid Groth16 proof, made in advance. */
+/**
+ * A workload that simulates instant provers. Each task is completed with a distinct, precomputed, valid
+ * Groth16 proof.
+ */
 import { bn254 } from "@noble/curves/bn254.js";
 import { createClient } from "../src/client/index.ts";
 import key from "../src/proofs/merkle/verifying-key.json" with { type: "json" };
@@ -8,7 +11,7 @@ import { type Http, HttpError } from "../test/support/generator.ts";
 import { firstWrite, whenNotTooBusy } from "./workloads.ts";
 
 export const WORKERS = 32;
-/** Turns the seconds of a round into a number of tasks. */
+/** The nominal rate used to convert a round's duration into a number of tasks. */
 export const TASKS_PER_SECOND = 200;
 const CIRCUIT = "verified";
 const BATCH = 100;
@@ -16,7 +19,10 @@ let submitted = 0;
 
 const { proof, public_inputs } = merkleFixture();
 
-/** A·r and B/r, for r = 2^-n. Each takes only a doubling in G2. */
+/**
+ * Returns a function that produces distinct valid proofs by replacing A and B with A·r and B/r. Using r =
+ * 2^-n means that the G2 side costs only one doubling per proof.
+ */
 function rerandomizer(): () => typeof proof {
   const half = bn254.fields.Fr.inv(2n);
   const a = g1Of(proof.pi_a).precompute(8);
@@ -32,9 +38,11 @@ interface Leases {
 }
 
 /**
- * Registers the key of the Merkle circuit. The result takes so many tasks to their end, and returns the seconds for it.
+ * Registers the Merkle circuit's key. The returned function runs a given number of tasks to completion, and
+ * returns the elapsed seconds.
  *
- * @param bad_every every such proof has valid points and fails the equation; its task has no second attempt
+ * @param bad_every Makes every nth proof invalid: its points are well-formed, but it fails the pairing check.
+ *   Its task isn't retried.
  */
 export async function verifiedLoad(
   http: Http,

@@ -1,6 +1,7 @@
 /**
- * `node bench/verifiers.ts`: processor time of each verifier in Node, and its longest step. Then, on workerd, the memory while
- * 1,000 keys pass through the router's cache, and the elections while the largest keys are checked and used.
+ * `node bench/verifiers.ts` measures each verifier's CPU time and longest step in Node. On workerd, it then
+ * measures memory use while 1,000 keys pass through the router's cache, and counts elections while the
+ * largest keys are validated and used.
  */
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { bn254 as noble } from "@noble/curves/bn254.js";
@@ -30,7 +31,10 @@ import { processorMs, vitalsOf } from "./vitals.ts";
 const ROUNDS = 15;
 const KEYS = 1_000;
 
-/** For each proof, and for the longest step. */
+/**
+ * Verifies a batch of proofs, and returns the CPU time per proof and that of the longest step, in
+ * milliseconds.
+ */
 function timed(
   proofs: number,
   verify: () => Steps<Verdict>,
@@ -108,7 +112,8 @@ try {
   const small = recorded("shapes");
   for (let keys = 1; keys <= KEYS; keys++) {
     await registerAndVerify(`key-${keys}`, small);
-    // The replicas share the heap, and would keep the definition.
+    // Retire the circuit. Otherwise the replicas, which share the router's heap, would keep its definition in
+    // memory.
     await client.circuits.retire(`key-${keys}`);
     if (keys % 200 !== 0) continue;
     await fetch(`${troika.url}/api/v1/cluster/checkpoint`, { method: "POST" });

@@ -1,4 +1,4 @@
-/** Samples a running group: memory of its process and isolate, size of its log and tables, and its leader. */
+/** Samples a running cluster's memory use, log and database sizes, and Raft term. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { processIds, statOf } from "../process/proc.ts";
@@ -6,18 +6,21 @@ import { REPLICAS } from "../test/support/group.ts";
 import type { Workerd } from "../test/support/workerd.ts";
 import { Inspector } from "./inspector.ts";
 
-/** Null if there was no response, because the replica is stopped or the process is starting. */
+/**
+ * One sample. A value is null if it couldn't be read because the replica is stopped or the process is
+ * starting.
+ */
 export interface Vitals {
   /** The resident memory of workerd, as the kernel reports it (`VmRSS`). */
   readonly rss_bytes: number | null;
   /** V8's heap of the one isolate that the router and all three replicas share, garbage included. */
   readonly heap_bytes: number | null;
-  /** The same after a full collection, where one was asked for. */
+  /** The heap size after a full garbage collection, if one was requested. */
   readonly live_heap_bytes: number | null;
   readonly processor_ms: number | null;
-  /** The size of all files of the storage. */
+  /** The total size of the storage directory. */
   readonly file_bytes: number;
-  /** One for each replica. */
+  /** The length of each replica's log. */
   readonly log_entries: readonly (number | null)[];
   readonly database_bytes: readonly (number | null)[];
   readonly term: number | null;
@@ -35,7 +38,7 @@ export function processorMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
 }
 
-/** The same for these processes and their children, also those that have ended. */
+/** Returns the total CPU time of these processes and their children, including children that have exited. */
 export function familyProcessorMs(pids: readonly number[]): number {
   const members = processIds().filter((pid) => pids.includes(pid) || pids.includes(statOf(pid)?.parent ?? 0));
   const ticks = members.flatMap(
@@ -49,7 +52,7 @@ export function rssBytes(pid: number): number {
   return Number(kilobytes) * 1_024;
 }
 
-/** Files come and go while they are counted. */
+/** Returns the total size of a directory, ignoring files that are deleted during the scan. */
 function fileBytes(directory: string): number {
   let bytes = 0;
   for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
@@ -85,7 +88,11 @@ async function heap(port: number, collect: boolean): Promise<{ used: number; liv
   }
 }
 
-/** @param inspector the port of `--inspector-addr` */
+/**
+ * Takes one sample, forcing a garbage collection if `collect` is set.
+ *
+ * @param inspector The port passed to `--inspector-addr`.
+ */
 export async function vitalsOf(workerd: Workerd, inspector: number, collect: boolean): Promise<Vitals> {
   const metrics = await Promise.all(
     REPLICAS.map((name) =>

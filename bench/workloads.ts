@@ -1,11 +1,11 @@
-/** The requests that the systems are measured with. Every key and every task is new. */
+/** The workloads used to benchmark each system. Every request uses a unique key or task. */
 
 import { type Http, HttpError, httpTo, type Send } from "../test/support/generator.ts";
 import type { EtcdClient, JetStreamClient } from "./peers/clients.ts";
 import { put, putAll } from "./peers/etcd.ts";
 import { SUBJECT } from "./peers/nats.ts";
 
-/** As many bytes as a task without a proof carries. */
+/** A payload of the same size as a task without a proof. */
 const VALUE = "x".repeat(80);
 let count = 0;
 const name = (): string => `bench/${process.pid}/${(count++).toString(36)}`;
@@ -31,7 +31,7 @@ export const submitBatch =
     if (missing.length > 0) throw new Error(`${missing.length} of ${size} were not accepted`);
   };
 
-/** An operation of the size of a put's value. */
+/** Writes an operation whose payload is the same size as the values that we put in etcd. */
 export const putOperation =
   (http: Http): Send =>
   async () => {
@@ -74,17 +74,17 @@ export const publish =
 
 export interface Lives {
   readonly per_second: number;
-  /** Acknowledged by the coordinator within the time. */
+  /** The number of completions acknowledged during the measurement window. */
   readonly completed: number;
-  /** Also before and after it: all that were submitted, to the last. */
+  /** The total number of tasks completed, including during the warm-up and the final drain. */
   readonly lives: number;
-  /** From the first submission until the last of them all was acknowledged. */
+  /** The time from the first submission until the last completion was acknowledged. */
   readonly lives_seconds: number;
 }
 
 interface Lease {
   readonly lease_id: string;
-  /** Troika's only. */
+  /** Only Troika's leases include this field. */
   readonly public_inputs?: readonly string[];
 }
 
@@ -92,7 +92,7 @@ const SUBMITTERS = 2;
 const BUSY_MS = 20;
 const BUSY_MAX = 500;
 
-/** 503: the request had no effect and may be repeated. */
+/** Sends a request, retrying on 503. That status means that the request had no effect. */
 export async function whenNotTooBusy<Answer>(send: () => Promise<Answer>): Promise<Answer> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -105,7 +105,8 @@ export async function whenNotTooBusy<Answer>(send: () => Promise<Answer>): Promi
 }
 
 /**
- * Milliseconds until one submission is acknowledged, sent over a new connection and repeated while the answer is 503.
+ * Returns the milliseconds until one submission over a new connection is acknowledged, including retries on
+ * 503.
  */
 export async function firstWrite(url: string): Promise<number> {
   const http = httpTo(url, 1);
@@ -119,9 +120,9 @@ export async function firstWrite(url: string): Promise<number> {
 }
 
 /**
- * Tasks from submission to completion, with provers that do no work: a submitter keeps the queue filled with batches,
- * and every prover completes what it holds and takes the next with the same request. When the time is over the queue is
- * worked off.
+ * Runs tasks from submission to completion with no-op provers. Submitters keep the queue full with batches,
+ * and each prover requests its next lease as part of completing the current one. When time is up, the provers
+ * drain the queue.
  */
 export async function live(
   http: Http,
@@ -129,12 +130,12 @@ export async function live(
     readonly provers: number;
     readonly slots: number;
     readonly seconds: number;
-    /** Not counted. */
+    /** How long to run before measuring starts. */
     readonly warmup_seconds?: number;
     readonly vk_hash: string;
-    /** Tasks submitted together. */
+    /** The number of tasks per batch. */
     readonly batch?: number;
-    /** How many wait for a prover at any time. */
+    /** The target number of outstanding tasks. */
     readonly queue?: number;
   },
 ): Promise<Lives> {
@@ -215,5 +216,8 @@ export async function live(
   return { per_second: completed / seconds, completed, lives: done, lives_seconds };
 }
 
-/** Variables for a load that only submits. In five rounds, a fast machine queues more tasks than the default memory holds. */
+/**
+ * Settings for submit-only workloads. Over five rounds, a fast machine queues more tasks than the default
+ * memory limit allows.
+ */
 export const LARGE_BACKLOG = { MEMORY_MB: "2048" };

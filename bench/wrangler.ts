@@ -1,4 +1,7 @@
-/** The cluster under `wrangler dev`, as `npm start` runs it: with the development proxies between. */
+/**
+ * Runs the cluster under `wrangler dev`, as `npm start` does, so that requests pass through wrangler's
+ * development proxies.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, rm } from "node:fs/promises";

@@ -11,7 +11,10 @@ const SNARKJS = "drop-in/snarkjs";
 const REGISTER = "drop-in/register";
 /** Only users who seal tasks need this library, so it is an optional peer dependency. */
 const AGE = "age-encryption";
-/** The types of requests and answers are derived from zod schemas. The client loads none of zod's code. */
+/**
+ * zod is needed only for the request and response types, which are derived from its schemas. The client never
+ * loads it at runtime.
+ */
 const dependencies = { zod: manifest.dependencies.zod };
 
 const README = `# troika-client
@@ -54,7 +57,7 @@ function bundle(
     entryPoints: entries.map((entry) => `${entry}.ts`),
     entryNames: "[name]",
     outdir,
-    // All entries must have the same classes.
+    // Split out shared code, so that all entry points use the same class objects.
     splitting: true,
     external: [AGE, "node:*"],
     bundle: true,

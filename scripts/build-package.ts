@@ -1,4 +1,4 @@
-/** Writes `dist/package`, the programs for Node as JavaScript, and `dist/worker`, the bundled Worker. */
+/** Compiles the Node programs into `dist/package`, and bundles the Worker into `dist/worker`. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SWITCHES } from "../cli/worker/switches.ts";

@@ -1,4 +1,7 @@
-/** `npm run pack:pool [FOLDER]`: packs `troika-pool`, which is `troika pool` without the runtime and the tools of a cluster. */
+/**
+ * `npm run pack:pool [FOLDER]` builds `troika-pool`, a package with just the `troika pool` command and none
+ * of the cluster's runtime or tools.
+ */
 import { cpSync, globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
@@ -6,7 +9,10 @@ import manifest from "../package.json" with { type: "json" };
 import { SP1_WASM_FILE } from "../src/proofs/systems/sp1-compressed/verifier-wasm.ts";
 import { compile, pack, ROOT } from "./packing.ts";
 
-/** Threads and guards are started by their paths, so no import leads to them. */
+/**
+ * Threads and guard processes are started by path rather than imported, so their files must be entry points
+ * too.
+ */
 const ENTRIES = ["cli/commands/pool.ts", "{worker-sim,process}/**/*.ts"];
 const FILES = [
   "cli/troika.js",
@@ -28,7 +34,7 @@ TROIKA_TOKEN=… npx troika-pool --url https://troika.example --provers-file pro
 Its reference is docs/reference/pool.md in Troika's repository. It installs snarkjs, and has circuits that use circomlib. Both are under the GPL.
 `;
 
-/** Returns those of the whole package's dependencies that the pool imports. */
+/** Returns the subset of the main package's dependencies that the pool imports. */
 async function dependencies(): Promise<Record<string, string>> {
   const { metafile } = await build({
     absWorkingDir: ROOT,

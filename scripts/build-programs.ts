@@ -7,9 +7,10 @@ import { workerNotices } from "./notices.ts";
 import { compile, ROOT } from "./packing.ts";
 
 /**
- * Writes the programs for Node as JavaScript to `dist/package`, and the bundled Worker to `dist/worker`.
- * @param command how the commands that the dashboard shows call Troika
- * @param flags for the compiler
+ * Compiles the Node programs into `dist/package`, and bundles the Worker into `dist/worker`.
+ *
+ * @param command How to invoke Troika in the commands that the dashboard displays, such as `npx troika`.
+ * @param flags Extra compiler flags.
  */
 export async function buildPrograms(
   dist: string,

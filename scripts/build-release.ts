@@ -24,7 +24,10 @@ import {
 } from "./release/contents.ts";
 import { tarOf } from "./release/tar.ts";
 
-/** An edited example, such as deploy/pool.env, might contain a real token. A copy without Git can't be checked. */
+/**
+ * Warns about uncommitted changes in the archived files, because an edited example such as deploy/pool.env
+ * might contain a real token. Does nothing outside a Git checkout.
+ */
 function warnOfUncommitted(own: Files): void {
   const list = (...args: readonly string[]): readonly string[] =>
     spawnSync("git", [...args, "-z", "--", "docs", "deploy", "worker-sim"], {

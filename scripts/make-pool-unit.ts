@@ -1,11 +1,12 @@
-/** `npm run docs`: writes deploy/troika-pool.service, for an installation by hand. */
+/** `npm run docs`: writes deploy/troika-pool.service, the systemd unit for manual installations. */
 import { writeFile } from "node:fs/promises";
 import { MANUAL_PATH, poolUnit } from "../cli/system/units.ts";
 
 export const POOL_UNIT = `# A pool, for the package troika-pool or troika in /opt/troika: see docs/reference/pool.md#under-systemd.
 ${poolUnit({
   user: "troika",
-  // The small package has the first command, and the whole one the second.
+  // Use `troika-pool` if the standalone package is installed, and otherwise `troika pool` from the full
+  // package.
   command: "/bin/sh -c 'command -v troika-pool >/dev/null && exec troika-pool; exec troika pool'",
   settings: [MANUAL_PATH, "EnvironmentFile=/etc/troika/pool.env"],
 })}`;

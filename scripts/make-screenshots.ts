@@ -1,10 +1,10 @@
 /**
- * Writes the pictures of the dashboard for the README and docs/operations.md, from a new, running cluster:
+ * Takes the dashboard screenshots for the README and docs/operations.md. It needs a freshly started cluster:
  *
  *     npm start                                       # in another terminal
  *     npx node scripts/make-screenshots.ts [http://localhost:8080]
  *
- * It submits tasks first. The worker pool proves most of them. Some fail, because their prover has too little memory.
+ * It first submits tasks. The pool proves most of them, and a few fail with a simulated out-of-memory error.
  */
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -34,7 +34,10 @@ async function submit(count: number, options: object = {}): Promise<void> {
   }
 }
 
-/** The label keeps these tasks from the worker pool. */
+/**
+ * Fails a few tasks on a fake worker. They require a label that the real pool doesn't have, so that it won't
+ * take them.
+ */
 async function failSome(): Promise<void> {
   const { name, vk_hash } = await createClient({ url }).circuits.get("merkle");
   const labels = { size: "small" };
@@ -88,7 +91,7 @@ async function pipeline(): Promise<string> {
   return last;
 }
 
-/** Leaves the pool enough work for the time that a picture takes. */
+/** Tops up the queue, so that the pool stays busy while we take a screenshot. */
 async function fillQueue(): Promise<void> {
   const { tasks } = await createClient({ url }).overview();
   await submit(TASKS - (tasks?.pending ?? 0));

@@ -5,7 +5,7 @@ import { EMBEDDED } from "./embedded-libraries.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 
-/** Copyright notices that the packages lack. */
+/** Copyright notices that are missing from the packages themselves. */
 const CREDITS: Readonly<Record<string, string>> = {
   workerd: "Copyright (c) 2017-2026 Cloudflare, Inc. Its source is at https://github.com/cloudflare/workerd.",
   "@aztec/bb.js":
@@ -15,7 +15,10 @@ const CREDITS: Readonly<Record<string, string>> = {
     "Contains SP1, Copyright (c) 2023-2025 Succinct Labs, and Plonky3, Copyright (c) 2025 The Plonky3 Authors. Changed for Troika: the memory of sp1.wasm has a maximum.",
 };
 
-/** Some packages only name their licence, which asks for its text. These files have the standard one, after their own copyright. */
+/**
+ * Some packages declare a license but omit its text, which we are required to include. We copy the standard
+ * text from these files, skipping their own copyright lines.
+ */
 const TERMS: Readonly<Record<string, { readonly file: string; readonly from: RegExp }>> = {
   MIT: { file: "LICENSE", from: /Permission is hereby granted.*/s },
   "Apache-2.0": {
@@ -30,7 +33,7 @@ const TERMS: Readonly<Record<string, { readonly file: string; readonly from: Reg
 const read = (path: string): string => readFileSync(resolve(ROOT, path), "utf8");
 
 function termsOf(name: string, license: string): string {
-  // Of a choice such as "(MIT OR Apache-2.0)", Troika takes the first.
+  // If there is a choice, such as "(MIT OR Apache-2.0)", use the first license.
   const source = TERMS[license.replace(/^\(| OR .*/g, "")];
   const terms = source?.from.exec(read(source.file))?.[0];
   if (terms === undefined)
@@ -70,7 +73,8 @@ export function workerNotices(): string {
   const names = new Set(
     dependencies.filter((name) => sources.includes(`from "${name}"`) || sources.includes(`"${name}/`)),
   );
-  // The Worker has only the WebAssembly of this package, whose C++ source has another licence than its JavaScript.
+  // The Worker includes only this package's WebAssembly, whose C++ source has a different license from its
+  // JavaScript.
   const texts = [
     `==== bb.wasm: Barretenberg, from @aztec/bb.js ${manifest.devDependencies["@aztec/bb.js"]} (Apache-2.0)`,
     "Copyright 2023-2026 Aztec Foundation",

@@ -1,4 +1,4 @@
-/** The steps that the builds of the three packages share. */
+/** Build steps shared by the three npm packages. */
 import { execFileSync } from "node:child_process";
 import { cpSync, globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,17 +6,20 @@ import { join, resolve } from "node:path";
 
 export const ROOT: string = join(import.meta.dirname, "..");
 const TSC = join(ROOT, "node_modules/typescript/bin/tsc");
-/** The programs read these files by their paths, so the compiler does not copy them. */
+/** These files are read by path rather than imported, so the compiler doesn't copy them. */
 const ASSETS = "src/**/*.wasm";
 
-/** Writes the programs for Node as JavaScript. `flags` are for the compiler. */
+/** Compiles the Node programs into `folder`, passing `flags` to the compiler. */
 export function compile(folder: string, ...flags: readonly string[]): void {
   const project = ["-p", join(ROOT, "tsconfig.package.json"), "--outDir", folder];
   execFileSync(process.execPath, [TSC, ...project, ...flags], { stdio: "inherit" });
   for (const file of globSync(ASSETS, { cwd: ROOT })) cpSync(join(ROOT, file), join(folder, file));
 }
 
-/** Packs what `fill` writes to a new folder, with the manifest that it returns. The script's argument says where to. */
+/**
+ * Builds an npm tarball. `fill` writes the package's files to a temporary directory and returns its manifest.
+ * The tarball goes to the directory given on the command line.
+ */
 export async function pack(
   readme: string,
   fill: (folder: string, scratch: string) => Promise<object>,

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 
 interface Trial {
   readonly about: string;
-  /** The arguments of Node. */
+  /** The arguments to pass to Node. */
   readonly run: readonly string[];
   readonly variables?: Readonly<Record<string, string>>;
 }

@@ -1,9 +1,10 @@
-// Runs Vitest on a Node that is new enough, as `npm start` does for Troika. Only on Linux does `npm install` bring such a Node.
+// Runs Vitest on a sufficiently recent Node, as `npm start` does for Troika. `npm install` provides one only
+// on Linux.
 import { delimiter, dirname } from "node:path";
 import { onNewEnoughNode } from "../cli/select-node.js";
 
 await onNewEnoughNode(() => {
-  // Tests start provers and tools as `node`.
+  // Tests spawn provers and tools as `node`, so put this version first on the PATH.
   process.env.PATH = `${dirname(process.execPath)}${delimiter}${process.env.PATH}`;
   return import(new URL("../node_modules/vitest/vitest.mjs", import.meta.url).href);
 });

@@ -17,7 +17,7 @@ interface Options {
   note(text: string): void;
 }
 
-/** Whether a figure failed. */
+/** Compares this checkout with `ref`, prints the results, and returns true if any figure regressed. */
 export async function compareWith(
   ref: string,
   rows: readonly Row[],

@@ -1,4 +1,7 @@
-/** Costs that must not grow with the fleet or the readers. Each figure compares two loads of one version. */
+/**
+ * Benchmarks for costs that must not grow with the number of workers or event streams. Each figure is the
+ * ratio between a heavy and a light load on the same version.
+ */
 import { once } from "node:events";
 import { burst, httpTo } from "../../test/support/generator.ts";
 import { vkHash } from "../sections/task-lifecycle.ts";
@@ -12,7 +15,10 @@ function ratio(name: string, amount: number, per: number): readonly Reading[] {
   return [{ name, unit: "times", better: "lower", amount, per }];
 }
 
-/** Workers that each hold a lease and a socket, while further tasks wait. Returns the processor time of one heartbeat. */
+/**
+ * Registers `count` workers that each hold a lease and a WebSocket while more tasks are queued. The returned
+ * `measure` function reports the CPU time per heartbeat.
+ */
 async function busyWorkers(cluster: Started, count: number) {
   const http = httpTo(cluster.url, 8);
   const circuits = [{ name: "noop", vk_hash: await vkHash(cluster.url) }];
@@ -33,7 +39,7 @@ async function busyWorkers(cluster: Started, count: number) {
     );
     const leases = pulled.leases.map(({ lease_id }) => ({ lease_id }));
     await http.post(`${path}/heartbeat`, { boot_id, leases });
-    // Each worker was notified during its grant. Half of them answer that with another pull.
+    // Each worker received a hint while its lease was being granted. Half of them respond by pulling again.
     if (nth % 2 === 0) await http.post(`${path}/pull`, { boot_id, max: 1 });
     workers.push({ path, socket, leases });
   }

@@ -1,4 +1,7 @@
-/** Measures the time from stopping the leader until one of four clients has a write acknowledged that it sent afterwards. */
+/**
+ * Measures failover time: from stopping the leader until the cluster acknowledges a write that was sent after
+ * the stop. Four clients write continuously.
+ */
 
 import { setTimeout as pause } from "node:timers/promises";
 import { httpTo } from "../../test/support/generator.ts";
@@ -12,7 +15,10 @@ interface Acknowledged {
   readonly at: number;
 }
 
-/** Stops the leader so many times, each when the group is whole again. */
+/**
+ * Stops the leader `rounds` times, letting the cluster recover in between. Returns the failover times in
+ * milliseconds.
+ */
 export async function stopLeaders(url: string, rounds: number): Promise<readonly number[]> {
   const group = new Group(url);
   const http = httpTo(url, WRITERS);

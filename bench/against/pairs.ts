@@ -6,19 +6,22 @@ import type { Reading, Row, Subject } from "./rows.ts";
 export type Side = "new" | "old";
 export type Start = (variables?: Readonly<Record<string, string>>) => Promise<Workerd>;
 
-/** The figure of both versions in each pair. */
+/** One figure's values for both versions, in each pair of measurements. */
 export interface Comparison extends Pick<Reading, "name" | "unit" | "better"> {
   readonly pairs: readonly Readonly<Record<Side, number>>[];
 }
 
-/** new old old new new old old new; the next pair begins with the old version. */
+/**
+ * Returns the order in which to measure the versions: new, old, old, new, and so on. Every other pair starts
+ * with the old version.
+ */
 function order(pair: number, times: number): readonly Side[] {
   return Array.from({ length: times }, (_, nth): readonly Side[] =>
     (pair + nth) % 2 === 0 ? ["new", "old"] : ["old", "new"],
   ).flat();
 }
 
-/** Longer than a step takes on a busy machine. */
+/** The timeout for one step, generous enough for a busy machine. */
 const STEP_MS_MAX = 180_000;
 
 async function bounded<Result>(what: string, step: Promise<Result>): Promise<Result> {
@@ -33,14 +36,14 @@ async function bounded<Result>(what: string, step: Promise<Result>): Promise<Res
   }
 }
 
-/** Only one of the clusters is under load at any time; the other is idle. */
+/** Runs a benchmark on both versions alternately. Only one version's cluster is under load at a time. */
 export async function measureInPairs(
   row: Row,
   starts: Readonly<Record<Side, Start>>,
   pairs: number,
 ): Promise<readonly Comparison[]> {
   const { times, warmups = 0, lasting = false } = row;
-  // At the same time: a version that was opened first would be the warmer one.
+  // Start both versions concurrently, so that neither has more time to warm up.
   const open = async (measurements: number): Promise<Record<Side, Subject>> => {
     const opening = [row.open(starts.new, measurements), row.open(starts.old, measurements)] as const;
     const [now, before] = await bounded(`${row.name}: the preparation`, Promise.all(opening));

@@ -1,4 +1,7 @@
-/** Real Merkle proofs by each version's own pool, with a slot for each core, from submission to the verified proof. */
+/**
+ * Benchmarks real Merkle proofs from submission to verification. Each version uses its own pool, with one
+ * slot per core.
+ */
 import { availableParallelism } from "node:os";
 import { createClient } from "../../src/client/index.ts";
 import { startPool } from "../pool.ts";
@@ -6,7 +9,7 @@ import { processorMs } from "../vitals.ts";
 import type { Reading, Row } from "./rows.ts";
 
 const CORES = availableParallelism();
-/** Enough that the last proof, which leaves cores idle, matters little. */
+/** Large enough that the idle cores during the last proof barely affect the result. */
 const PROOFS_PER_CORE = 5;
 
 function proving(
@@ -29,14 +32,15 @@ function proving(
         const { status, error } = await client.tasks.wait(task_id, { timeout_ms: 150_000 });
         if (status !== "completed") throw new Error(`task ${task_id} is ${status}: ${error}`);
       }
-      // Each thread loads its keys, and V8 optimizes their code.
+      // Warm up, so that each thread loads its keys and V8 optimizes the code.
       await Promise.all(Array.from({ length: 2 * CORES }, prove));
       return {
         async measure() {
           const [began, before] = [performance.now(), processorMs(pool.pid)];
           await Promise.all(Array.from({ length: tasks }, prove));
           const figure = reading(performance.now() - began);
-          // A lone proof may spend processor time to finish sooner.
+          // Don't compare CPU time for a single proof, because the prover may use extra CPU to finish it
+          // sooner.
           if (tasks === 1) return [figure];
           const amount = processorMs(pool.pid) - before;
           return [

@@ -14,7 +14,9 @@ import { appendEvent, firstWrite, live, putOperation, submitBatch, submitNoop } 
 import { stopLeaders } from "./failover.ts";
 import { restart, submitWaiting } from "./start-up.ts";
 
-/** One measurement. The figure is the sum of all amounts divided by the sum of all counts. */
+/**
+ * One measurement. The reported figure is the sum of `amount` divided by the sum of `per` over all readings.
+ */
 export interface Reading extends Pick<Figure, "name" | "unit" | "better"> {
   readonly amount: number;
   readonly per: number;
@@ -27,7 +29,7 @@ export interface Subject {
 }
 
 export interface Started extends Workerd {
-  /** The sources of its version, unless they are those of this checkout. */
+  /** The checkout that the cluster was built from. Omitted for the current checkout. */
   readonly checkout?: URL;
 }
 
@@ -35,28 +37,33 @@ export interface Row {
   readonly name: string;
   /** How often each version is measured in a pair. */
   readonly times: number;
-  /** Measurements of each version before these, which do not count. */
+  /** The number of warm-up measurements per version, which are discarded. */
   readonly warmups?: number;
   /**
-   * One subject of each version serves all pairs, because it takes long to prepare. Otherwise each pair has new ones.
+   * Reuses one subject per version for all pairs, because it is slow to set up. By default, each pair gets
+   * fresh subjects.
    */
   readonly lasting?: true;
-  /** @param measurements how often it will be measured, warm-ups aside */
+  /**
+   * Sets up one version for measuring.
+   *
+   * @param measurements How many times it will be measured, excluding warm-ups.
+   */
   open(
     start: (variables?: Readonly<Record<string, string>>) => Promise<Started>,
     measurements: number,
   ): Promise<Subject>;
 }
 
-/** Short, so that the load of other programs changes little between two versions' turns. */
+/** Bursts are short so that both versions see about the same background load. */
 const BURST_S = 0.25;
 const WAITING_TASKS = 30_000;
 /** The group becomes idle after five seconds. The platform evicts an object after ten seconds without events. */
 const ASLEEP_MS = 25_000;
 
 /**
- * Requests per second, and the processor time that workerd took for each: other programs on the machine disturb it
- * less.
+ * Defines a benchmark that reports requests per second and workerd's CPU time per request. CPU time is less
+ * sensitive to other programs on the machine.
  */
 function load(
   name: string,
@@ -209,7 +216,10 @@ const startUp: Row = {
   },
 };
 
-/** One cluster for each measurement, so that all become idle at the same time. */
+/**
+ * Measures the first write to an idle cluster. Each measurement has its own cluster, so that we only have to
+ * wait once for all of them to go idle.
+ */
 const wake: Row = {
   name: "wake",
   times: 1,

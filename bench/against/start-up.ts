@@ -1,6 +1,7 @@
 /**
- * Measures a start with waiting tasks, after `kill -9`. The time to load runs from the first request until all three replicas
- * have answered a stale read, which needs no leader. The time to the first write includes the process's start and an election.
+ * Measures startup after `kill -9` with a backlog of tasks. The load time runs from the first request until
+ * all three replicas have served a stale read, which needs no leader. The time to the first write also
+ * includes process startup and an election.
  */
 
 import { httpTo } from "../../test/support/generator.ts";
@@ -11,7 +12,7 @@ import { firstWrite, submitBatch, whenNotTooBusy } from "../workloads.ts";
 const SIZE = 500;
 const AT_ONCE = 4;
 
-/** Submits so many tasks that no worker takes. */
+/** Submits the given number of tasks, which remain queued because no worker pulls them. */
 export async function submitWaiting(url: string, tasks: number): Promise<void> {
   const http = httpTo(url, AT_ONCE);
   const submit = submitBatch(http, SIZE);
@@ -23,7 +24,7 @@ export async function submitWaiting(url: string, tasks: number): Promise<void> {
   await http.close();
 }
 
-/** Kills the process and starts it again on the same storage, in which tasks wait. */
+/** Kills the process and times its restart on the same storage, which must contain queued tasks. */
 export async function restart(
   troika: Workerd,
 ): Promise<{ readonly load_ms: number; readonly first_write_ms: number }> {

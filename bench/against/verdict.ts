@@ -2,12 +2,15 @@
 import { median } from "../figure.ts";
 import type { Comparison } from "./pairs.ts";
 
-/** A change must not make a version slower than this ratio. */
+/** The lowest acceptable ratio of new speed to old speed. */
 export const LEAST_RATIO = 0.95;
 export const PAIRS_MIN = 3;
 export const PAIRS_MAX = 31;
 
-/** Student's t for 95 % on both sides, from one degree of freedom on. After the last one it falls by less than 0.1. */
+/**
+ * Two-sided 95% critical values of Student's t, starting at one degree of freedom. Beyond the table, the
+ * value drops by less than 0.1.
+ */
 const T = [
   12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.16, 2.145, 2.131,
   2.12, 2.11, 2.101, 2.093, 2.086, 2.08, 2.074, 2.069, 2.064, 2.06, 2.056, 2.052, 2.048, 2.045, 2.042,
@@ -18,13 +21,13 @@ export interface Verdict {
   readonly median: number;
   /** The confidence interval of the mean ratio. */
   readonly interval: readonly [low: number, high: number];
-  /**
-   * `unclear`: the interval holds both ratios that are allowed and ratios that are not. More pairs make it narrower.
-   */
+  /** `unclear` means that the interval spans `LEAST_RATIO`. Measuring more pairs narrows it. */
   readonly result: "ok" | "unclear" | "FAIL";
 }
 
-/** The interval is Student's t on the logarithms of the pairs' ratios. */
+/**
+ * Decides whether a figure regressed, using a Student's t interval on the logarithms of the pairs' ratios.
+ */
 export function verdictOf({ better, pairs }: Pick<Comparison, "better" | "pairs">): Verdict {
   const ratios = pairs.map((pair) => (better === "higher" ? pair.new / pair.old : pair.old / pair.new));
   const logs = ratios.map(Math.log);

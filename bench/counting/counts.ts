@@ -1,7 +1,7 @@
 /** The response of `GET /bench/counts`: totals of the router and all replicas since the process started. */
 export interface Counts {
   readonly worker_requests: number;
-  /** By path. All requests between replicas are counted as `peers`. */
+  /** Requests to Durable Objects, by path. All requests between replicas are counted as `peers`. */
   readonly object_requests: Readonly<Record<string, number>>;
   readonly alarms: number;
   /**
@@ -10,7 +10,7 @@ export interface Counts {
   readonly peer_bytes: number;
   /** The number of incoming WebSocket messages. */
   readonly messages: number;
-  /** By verb and table, and `setAlarm`. */
+  /** Rows written, by SQL verb and table. Alarms are counted under `setAlarm`. */
   readonly rows: Readonly<Record<string, number>>;
   /** Time in which the group was active. Each replica is billed for it. */
   readonly awake_ms: number;

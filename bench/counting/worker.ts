@@ -1,8 +1,10 @@
 /**
- * The deployed Worker with counters around what Cloudflare bills: requests to the Worker, requests to the Durable
- * Objects, alarms, messages of WebSockets, rows that SQLite says were written, by statement, and the time that an
- * object cannot hibernate. Locally router and replicas share an isolate, so that one place counts them all. `GET
- * /bench/counts`.
+ * Wraps the production Worker with counters for what Cloudflare bills: Worker requests, Durable Object
+ * requests, alarms, WebSocket messages, SQLite rows written, and the time during which an object can't
+ * hibernate.
+ *
+ * Locally, the router and replicas share an isolate, so one set of counters covers them all. Read them with
+ * `GET /bench/counts`.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
 import type { Counts } from "./counts.ts";
@@ -36,7 +38,7 @@ function recordActivity(): void {
   heard = now;
 }
 
-/** A request to an object, which is active until it has responded. */
+/** Counts a request to a Durable Object, which is considered active until it responds. */
 async function asked<Answer>(path: string, answer: () => Promise<Answer>): Promise<Answer> {
   recordActivity();
   add(counts.object_requests, path.startsWith("/peer") ? "peers" : path, 1);
@@ -47,7 +49,10 @@ async function asked<Answer>(path: string, answer: () => Promise<Answer>): Promi
   }
 }
 
-/** `INSERT tasks`, `DELETE log`: without the number in the name of the table. */
+/**
+ * Summarizes a query as its verb and table, such as `INSERT tasks`. Any numeric suffix of the table name is
+ * dropped.
+ */
 function kindOf(query: string): string {
   const [, verb = "", table = ""] =
     /^\s*(INSERT|DELETE|UPDATE|CREATE|DROP)\b(?:(?<!UPDATE).*?\b(?:INTO|FROM|TABLE(?: IF NOT EXISTS)?))?\s+([a-z_]+?)(?:_\d+)?\b/i.exec(

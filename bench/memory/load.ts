@@ -1,4 +1,7 @@
-/** The clients of the memory trial. Each step completes one task, and abandons one stream or wait. */
+/**
+ * Generates the load for the memory soak test. Each step completes one task, and abandons one event stream or
+ * long poll.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,7 +9,10 @@ import { connect } from "node:tls";
 import type { Client } from "../../src/client/index.ts";
 
 export const PATIENCE_MS = 300_000;
-/** A silent client reads nothing for this time. Then its connection ends, as when a proxy or the kernel gives up. */
+/**
+ * How long an unresponsive client goes without reading. We then close its connection, as a proxy or the
+ * kernel eventually would.
+ */
 const SILENT_MS = 60_000;
 const CLOSED_AFTER_MS = 1_000;
 const OPEN_TASKS_MAX = 200;
@@ -17,7 +23,7 @@ export class Load {
   readonly #client: Client;
   readonly #port: number;
   readonly #token: string;
-  /** No worker proves this task, so a wait for it lasts. */
+  /** The ID of a task that no worker proves, so that long polls on it stay open. */
   readonly #unproved: string;
 
   private constructor(client: Client, port: number, token: string, unproved: string) {
@@ -27,7 +33,7 @@ export class Load {
     this.#unproved = unproved;
   }
 
-  /** Returns when the pool has completed a task of each kind. */
+  /** Registers the circuits, and waits until the pool has completed one task of each kind. */
   static async prepared(client: Client, port: number, token: string): Promise<Load> {
     for (const name of ["plain", "copy", "unserved"]) await client.circuits.put(name, { system: "external" });
     const { task_id } = await client.tasks.submit("unserved", { input: {} });
@@ -36,7 +42,10 @@ export class Load {
     return load;
   }
 
-  /** A busy machine delays steps, and they catch up later. */
+  /**
+   * Starts a step every `gap_ms` for `length_ms`. If a busy machine delays some steps, later ones run sooner
+   * to catch up.
+   */
   async run(length_ms: number, gap_ms: number): Promise<void> {
     const began = performance.now();
     const open = new Set<Promise<unknown>>();
@@ -50,7 +59,10 @@ export class Load {
     await Promise.all(open);
   }
 
-  /** Two tasks in 100 are verified Groth16 proofs, one of them with derived points, and 18 have a file. */
+  /**
+   * Submits a task and waits for it to complete. Out of every 100 tasks, 18 include a file and two are
+   * verified Groth16 proofs, one of which uses derived points.
+   */
   async #complete(nth: number): Promise<void> {
     const { tasks, files, events } = this.#client;
     const data = nth % 5 === 0 && nth % 50 !== 0 ? await files.upload(randomBytes(FILE_BYTES)) : undefined;
@@ -65,7 +77,10 @@ export class Load {
     this.counts.completed++;
   }
 
-  /** Takes turns among streams and waits, and among clients that fall silent, stop sending, and close. */
+  /**
+   * Opens a request and abandons it. Alternates between event streams and long polls, and cycles through
+   * clients that stop reading, half-close the connection, or close it.
+   */
   #abandon(nth: number): void {
     const [path, accept] =
       nth % 2 === 0
@@ -83,7 +98,8 @@ export class Load {
     socket.once("secureConnect", () => {
       this.counts.abandoned++;
       if (nth % 3 === 1) setTimeout(() => socket.end().resume(), CLOSED_AFTER_MS);
-      // A client that has only stopped sending still reads, so its stream rightly goes on.
+      // Always destroy the socket eventually. A half-closed client can still read, so the server is right to
+      // keep streaming to it.
       setTimeout(() => socket.destroy(), nth % 3 === 2 ? CLOSED_AFTER_MS : SILENT_MS);
     });
   }

@@ -1,4 +1,7 @@
-/** Loaded with `--import` into the host and the pool: opens their inspectors on loopback, and that of the host's workerd. */
+/**
+ * Preloaded into the host and the pool with `--import`. Opens an inspector port on loopback for each of them,
+ * and for the host's workerd.
+ */
 import { open } from "node:inspector";
 import { createRequire } from "node:module";
 

@@ -1,8 +1,10 @@
 /**
- * `npm run trial -- memory`: one host with TLS, tokens and the disk store, and one pool, work under a constant load and then rest.
- * The trial fails if the heap, the resident memory or the descriptors of a process keep growing. It needs Linux.
+ * `npm run trial -- memory` runs one host (with TLS, tokens and the disk store) and one pool under constant
+ * load, and then lets them idle. It fails if any process's heap, resident memory or file descriptor count
+ * keeps growing. Linux only.
  *
- * The default load stands for a week of a team with ten machines and ten minutes for a proof: 10,080 tasks, and as many abandoned requests.
+ * The default load represents one week for a team with ten machines and ten-minute proofs: 10,080 tasks, and
+ * as many abandoned requests.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -90,7 +92,7 @@ const name = `coordinator-1=https://127.0.0.1:${await freePort()}`;
 troika("hosts", "init", "hosts", "--variables", "variables.json", "--public-port", `${port}`, "--name", name);
 const authority = join(root, "hosts/coordinator-1/tls/ca.pem");
 setDefaultCACertificates([readFileSync(authority, "utf8")]);
-// `addCircuit` starts a command, which inherits this.
+// `addCircuit` spawns the CLI, which inherits this variable.
 process.env.NODE_EXTRA_CA_CERTS = authority;
 
 const inspectors = { workerd: await freePort(), supervisor: await freePort(), pool: await freePort() };
@@ -109,7 +111,7 @@ const circuits = {
   copy: { run: ["/bin/sh", "-c", 'cp "$0/data" "$1"', "{files}", "{output}"] },
 };
 writeFileSync(join(root, "provers.json"), JSON.stringify({ circuits }));
-// The load has too few proofs to earn a derivation, so the pool finds the points in its cache.
+// The load has too few proofs to make the pool derive points for the key, so seed its cache with them.
 const { zkey, wasm } = circuitFiles("bits");
 await addCircuit({ url, token }, "bits", { zkey, wasm, unchecked: true });
 putIntoCache((await deriveOnce(zkey, root)).file, join(root, "artifacts"));

@@ -1,6 +1,6 @@
 /**
- * Three members of etcd (Debian's package `etcd-server`) on loopback, with fsync on, driven through the member that
- * leads: over its HTTP gateway, and over gRPC beside it.
+ * Runs a three-member etcd cluster (Debian's `etcd-server` package) on loopback, with fsync on. Requests go
+ * to the leader, through either its HTTP gateway or gRPC.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,6 +1,7 @@
 /**
- * Three servers of NATS (Debian's package `nats-server`) on loopback with a JetStream stream of three replicas. A message
- * counts when the stream has acknowledged it. (JetStream of that version acknowledges before it syncs to disk.)
+ * Runs three NATS servers (Debian's `nats-server` package) on loopback, with a JetStream stream replicated to
+ * all three. A message counts once the stream acknowledges it. Note that this version of JetStream
+ * acknowledges before syncing to disk.
  */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -12,7 +13,7 @@ import { startProgram } from "./process.ts";
 export const SUBJECT = "tasks.submitted";
 
 export interface Nats {
-  /** One connection each, to the server that leads the stream. */
+  /** Opens clients that each have their own connection to the stream's leader. */
   clients(connections: number): Promise<{
     readonly streams: readonly JetStreamClient[];
     close(): Promise<void>;

@@ -16,7 +16,10 @@ import { type Running, startProgram } from "./process.ts";
 const VERSIONS = "/usr/lib/postgresql";
 const STANDBYS = ["standby_1", "standby_2"] as const;
 
-/** Everything else has its default. Managed databases set these two according to their memory. */
+/**
+ * Managed databases scale these two settings with available memory. We leave the other tuning settings at
+ * their defaults.
+ */
 const SETTINGS = { shared_buffers: "1GB", max_wal_size: "4GB" };
 
 export interface Postgres {
@@ -26,14 +29,14 @@ export interface Postgres {
   close(): Promise<void>;
 }
 
-/** The folder with the programs of the newest installed version. */
+/** Returns the `bin` directory of the newest installed version. */
 function programs(): string | undefined {
   const versions = existsSync(VERSIONS) ? readdirSync(VERSIONS) : [];
   const newest = versions.toSorted((a, b) => Number(b) - Number(a))[0];
   return newest === undefined ? undefined : join(VERSIONS, newest, "bin");
 }
 
-/** Why PostgreSQL cannot be used; undefined if it can. With `CI` set, that is an error. */
+/** Returns the reason why PostgreSQL is unavailable, if any. Throws instead when `CI` is set. */
 export function postgresMissing(): string | undefined {
   const why =
     programs() === undefined
@@ -43,7 +46,9 @@ export function postgresMissing(): string | undefined {
   return why;
 }
 
-/** PostgreSQL refuses to run as root. The package has made a user for it. */
+/**
+ * Returns the IDs of the package's `postgres` user if we are root, because PostgreSQL refuses to run as root.
+ */
 function user(): Pick<Running, "uid" | "gid"> {
   if (process.getuid?.() !== 0) return {};
   const id = (kind: string): number => Number(execFileSync("id", [kind, "postgres"], { encoding: "utf8" }));
@@ -61,7 +66,7 @@ export async function startPostgres(): Promise<Postgres> {
   if (running.uid !== undefined) await chown(directory, running.uid, running.gid ?? running.uid);
   const initdb = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync"];
   await run(join(bin, "initdb"), [...initdb, "--pgdata=primary"], running);
-  // A standby begins as a copy of a database that does not run.
+  // Create the standbys by copying the primary's data directory before it starts.
   for (const name of STANDBYS) {
     await run("cp", ["-r", "primary", name], running);
     await run("touch", [join(name, "standby.signal")], running);
@@ -79,7 +84,7 @@ export async function startPostgres(): Promise<Postgres> {
         () => true,
         () => false,
       );
-    // SIGQUIT ends it at once, and unlike SIGKILL leaves no shared memory.
+    // SIGQUIT stops PostgreSQL immediately, and unlike SIGKILL it doesn't leak shared memory.
     return startProgram(join(bin, "postgres"), ["-D", name, ...args], ready, running, "SIGQUIT");
   };
   const port = await freePort();
@@ -103,7 +108,7 @@ export async function startPostgres(): Promise<Postgres> {
   };
 }
 
-/** Both standbys have received everything, and each may confirm a transaction. */
+/** Waits until both standbys are streaming and count toward the commit quorum. */
 async function untilSynchronous(url: string): Promise<void> {
   const { Client } = pg();
   const client = new Client(url);

@@ -1,4 +1,4 @@
-/** A program of the system that is started for a measurement, and ends with it. */
+/** Runs an external program for the duration of a benchmark. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { endsWithUs } from "../../test/support/children.ts";
@@ -11,16 +11,17 @@ export interface Started {
 }
 
 export interface Running {
-  /** By default the user of this process. */
+  /** Defaults to the current user. */
   readonly uid?: number;
   readonly gid?: number;
   readonly cwd?: string;
 }
 
 /**
- * Rejects with the end of what the program wrote if it ends, or is not ready in time.
+ * Starts a program and waits until it is ready. If it exits or times out first, rejects with the tail of its
+ * output.
  *
- * @param ends_with the signal that ends the program
+ * @param ends_with The signal used to stop the program.
  */
 export async function startProgram(
   program: string,

@@ -1,6 +1,6 @@
 /**
- * The server of the queue in PostgreSQL, written as a good engineer would in a day: prepared statements, a pool of
- * connections, an index for each question, and no more than that. See queue.ts.
+ * The HTTP server for the PostgreSQL baseline queue (see queue.ts). It is what a good engineer would write in
+ * a day: prepared statements, a connection pool and an index for each query.
  */
 
 import { createServer, type IncomingMessage } from "node:http";
@@ -18,9 +18,9 @@ const { values: flags } = parseArgs({
 });
 
 const CONNECTIONS = 32;
-/** How often leases whose time is over are looked for. */
+/** How often to check for expired leases. */
 const EXPIRY_MS = 1_000;
-/** NOTIFY would let only one transaction commit at a time. */
+/** We poll for new tasks because NOTIFY would serialize commits. */
 const POLL_MS = 50;
 
 const SCHEMA = `
@@ -61,7 +61,7 @@ const LEASE = {
     RETURNING id, attempt, circuit, input, leased_until`,
 };
 
-/** The number of the attempt refuses a worker whose lease has expired and was given to another one. */
+/** The attempt number fences off a worker whose lease has expired and whose task was reassigned. */
 const COMPLETE = {
   name: "complete",
   text: `UPDATE tasks SET status = 'completed', result = $3, completed_at = now(), leased_until = NULL
@@ -134,7 +134,7 @@ function registerCircuit(name: string, body: unknown) {
   const threads = availableParallelism();
   verifiers ??= new Piscina({
     filename: new URL("queue-verifier.ts", import.meta.url).href,
-    // A dependency of snarkjs reads it in every thread.
+    // A dependency of snarkjs reads `workerData` in every thread, so it must be defined.
     workerData: {},
     minThreads: threads,
     maxThreads: threads,

@@ -1,4 +1,7 @@
-/** A thread of the queue in PostgreSQL. There is one for each core, so snarkjs starts none of its own. */
+/**
+ * A verifier thread for the PostgreSQL baseline queue. There is already one per core, so snarkjs runs
+ * single-threaded.
+ */
 import { groth16 } from "snarkjs";
 import { startSnarkjs } from "../../test/worker-sim/snarkjs.ts";
 

@@ -1,6 +1,6 @@
 /**
- * The coordinator that many teams have today: a task queue in PostgreSQL with a Node server for HTTP. Its routes and
- * bodies are those of Troika, as far as the workloads use them, so both get the same requests.
+ * A baseline that resembles what many teams run today: a task queue in PostgreSQL behind a Node HTTP server.
+ * It implements the part of Troika's API that the workloads use, so both systems receive the same requests.
  */
 import { fileURLToPath } from "node:url";
 import { freePort } from "../../test/support/ports.ts";
@@ -8,7 +8,10 @@ import { pg } from "./clients.ts";
 import { startPostgres } from "./postgres.ts";
 import { startProgram } from "./process.ts";
 
-/** PostgreSQL plans for the table that it knows. For an empty one, each request would read all tasks. */
+/**
+ * Seeds the table so that the planner has realistic statistics. Plans made for an empty table would scan all
+ * tasks on every request.
+ */
 const HISTORY = `
   INSERT INTO tasks (circuit, input, status, result, completed_at)
     SELECT 'noop', '{"data": "earlier"}', 'completed', '{"proof": {}}', now() FROM generate_series(1, 50000);

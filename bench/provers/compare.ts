@@ -1,5 +1,6 @@
-// The processor time of a proof by the built-in prover and by snarkjs, with all slots busy. The provers take turns in each
-// round, so that a ratio compares neighbours in time. The time includes the witness, the check of the proof, and child processes.
+// Compares the CPU time per proof of the built-in prover and snarkjs, with all slots busy. The provers
+// alternate within each round, so each ratio compares measurements taken close together. The time includes
+// witness generation, proof verification and child processes.
 
 import { rejects } from "node:assert/strict";
 import { fork } from "node:child_process";
@@ -35,7 +36,7 @@ export interface Contender {
 
 export { processorMs };
 
-/** Two tasks for each slot keep a pool full. */
+/** Runs `count` proofs. The default concurrency of two tasks per slot keeps a pool saturated. */
 export async function proveMany(
   { prove }: Pick<Contender, "prove">,
   count: number,
@@ -48,7 +49,7 @@ export async function proveMany(
   await Promise.all(Array.from({ length: at_once }, submit));
 }
 
-/** Returns the milliseconds of one proof, for each contender and round. */
+/** Returns the time per proof in milliseconds, indexed by contender and then by round. */
 export async function timeInTurns(
   contenders: readonly Contender[],
   proofs: number,
@@ -88,11 +89,11 @@ export function printComparison(
   }
 }
 
-/** Real pools for one real cluster. */
+/** Compares the provers on Merkle proofs, using real pools and a real cluster. */
 export async function compareOnMerkle(): Promise<void> {
   const cluster = await startWorkerd();
   const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
-  // A repeated task would get the result of the first.
+  // Give each task a unique input, because a duplicate would reuse the first task's result.
   let submitted = 0;
   const contenders = NAMES.map((name) => {
     const pool = startPool(cluster.url, name, CORES, undefined, {
@@ -111,7 +112,7 @@ export async function compareOnMerkle(): Promise<void> {
     return { name, prove, ...pool };
   });
   try {
-    // The built-in prover earns and builds its tables.
+    // Warm up. The built-in prover only builds its precomputed tables after enough proofs.
     for (const contender of contenders)
       await proveMany(contender, contender.name === "built-in" ? 120 : 2 * CORES);
     printComparison("Merkle, full pool", contenders, await timeInTurns(contenders, 3 * CORES));
@@ -121,14 +122,17 @@ export async function compareOnMerkle(): Promise<void> {
   }
 }
 
-/** Returns the checkout that AGAINST names, which is a commit, or the absolute path of a checkout with its packages. */
+/**
+ * Resolves AGAINST to a checkout. It may be a commit, or the absolute path of a checkout with its
+ * dependencies installed.
+ */
 export async function otherCheckout(): Promise<URL | undefined> {
   if (AGAINST === "") return undefined;
   if (isAbsolute(AGAINST)) return pathToFileURL(`${AGAINST}/`);
   return new URL("..", (await checkOut(AGAINST, (text) => console.log(`# ${text}`))).entry);
 }
 
-/** The threads of a checkout, in a child process. */
+/** Runs a checkout's proving threads in a child process. */
 export function forkedContender(
   name: string,
   checkout: URL,
@@ -154,7 +158,10 @@ export function forkedContender(
   return { name, pid: child.pid ?? 0, prove, close };
 }
 
-/** The threads of a full pool, without a cluster. AGAINST names a commit whose built-in prover also takes part. */
+/**
+ * Compares provers on one job with all threads busy and no cluster. If AGAINST is set, that commit's built-in
+ * prover replaces snarkjs.
+ */
 export async function compareOnJob(work: string, job: ThreadJob): Promise<void> {
   const own = new URL("../..", import.meta.url);
   const bytes = statSync(job.files?.zkey ?? "").size;
@@ -176,8 +183,9 @@ export async function compareOnJob(work: string, job: ThreadJob): Promise<void> 
 }
 
 /**
- * What one proving thread adds to the process at most, in six proofs with one key, and how long the last five take. A wrong witness
- * then makes snarkjs try too. No memory is spare, as in a pool whose proofs have reserved all.
+ * Measures the peak memory that one proving thread adds over six proofs with the same key, and times the last
+ * five. It then measures the peak with an invalid witness, which triggers the fallback to snarkjs. The thread
+ * has no spare memory, as in a pool whose proofs have reserved all of it.
  */
 export async function measureMemory(blocks: number): Promise<void> {
   const job = sha256Job(blocks);

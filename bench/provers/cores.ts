@@ -1,7 +1,8 @@
-// How much faster a lone proof is on several cores than on one. The key is already loaded.
+// Measures how much faster a single proof runs on several cores than on one, with the key already loaded.
 //
-// The speed on this machine's cores is measured. The speed on more cores is an estimate: one thread runs and times each part of the
-// plan for those cores, and the prover's schedule is then replayed with these times. The replay ignores that cores share memory bandwidth.
+// The speedup on this machine's cores is measured directly. For more cores it is estimated: one thread runs
+// and times each part of the work, and we then simulate the prover's schedule with those times. The
+// simulation ignores contention for memory bandwidth.
 
 import { availableParallelism } from "node:os";
 import type { VerifyingKey } from "../../src/proofs/systems/groth16/key.ts";
@@ -21,7 +22,7 @@ import { fittedJob } from "./fitted-job.ts";
 
 const REPLAYED_CORES = 16;
 
-/** Milliseconds of processor time. */
+/** The CPU time of each phase of a proof, in milliseconds. */
 interface Phases {
   /** Reading the witness, planning, adding up the results, blinding and verifying. */
   readonly serial: number;
@@ -75,7 +76,10 @@ async function measurePhases(key: Groth16Key, file: string, cores: number): Prom
   return { serial: before_ms + processMs() - ended_ms, stages };
 }
 
-/** As in stages.ts, the first free core takes the next part, and a stage begins when the one before it has ended. */
+/**
+ * Simulates the schedule in stages.ts and returns the total time. The first free core takes the next part,
+ * and each stage starts when the previous one finishes.
+ */
 function replay({ serial, stages }: Phases, cores: number): number {
   const lengths = stages.map((parts) => {
     const ends = Array<number>(cores).fill(0);
@@ -107,7 +111,7 @@ export async function replayOnManyCores(constraints: number): Promise<void> {
 
 export async function measureOnAllCores(work: string, job: ThreadJob): Promise<void> {
   const cores = availableParallelism();
-  // Without spare memory no points are precomputed, which would use a core in the background.
+  // Report no spare memory to disable point precomputation, which would occupy a core in the background.
   const sides = [1, cores].map((count) => startThreads(1, count, { avx2: AVX2, spareBytes: () => 0 }));
   const samples: number[] = [];
   for (let round = 0; round <= ROUNDS; round++) {

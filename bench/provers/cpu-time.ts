@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 
-/** Includes the children that have ended. */
+/** Returns a process's CPU time, including that of children that have exited. */
 export function processorMs(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
   return 10 * fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);

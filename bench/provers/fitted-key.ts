@@ -22,13 +22,16 @@ export interface KeyShape {
   readonly terms?: number;
   /** The percentage of signals that have 254 bits. The others are 0 or 1. */
   readonly long?: number;
-  /** Terms with the coefficient 0 enlarge the key by this much. They take memory when the key is loaded, but no disk. */
+  /**
+   * Pads the key by this many GB of terms with a zero coefficient. They use memory when the key is loaded,
+   * but no disk space.
+   */
   readonly padding_gb?: number;
 }
 
 type Coordinate = bigint | { readonly c0: bigint; readonly c1: bigint };
 
-/** These three are also in fitted-key.c. */
+/** These three constants must match fitted-key.c. */
 const [DISTINCT_POINTS, FIRST_LOGARITHM, TERM_BYTES] = [16_381, 1_234_567n, 44];
 const [ALPHA, BETA, GAMMA, DELTA, IC_1] = [101n, 103n, 107n, 109n, 113n];
 
@@ -69,7 +72,7 @@ function headerOf(signals: number, domain: number, ic_0: bigint): Buffer {
   ]);
 }
 
-/** All keys have the same points, which take seconds to compute. */
+/** Cached because every key uses the same points, and they take seconds to compute. */
 let all_points: Buffer | undefined;
 
 function runGenerator(parameters: readonly (string | number)[]): bigint[] {

@@ -1,8 +1,9 @@
-// What derived points gain for a frequently used Groth16 key, and what they cost.
+// Measures the benefit and the cost of derived points for a frequently used Groth16 key.
 //
-// The points are really derived, once, and kept in a file next to the key. Real pools then take turns on whole tasks: one finds that file in
-// its cache, one has no derived points, and one runs the commit AGAINST. With a calculator, the first pool is also measured with it as its
-// witness command, and RAPIDSNARK_DIR adds rapidsnark.
+// The points are derived once and saved next to the key. We then time end-to-end tasks on real pools: one
+// with that file in its cache, one without derived points, and one that runs the commit in AGAINST. If a
+// native calculator is given, we also measure the first setup with it as the witness command. Set
+// RAPIDSNARK_DIR to include rapidsnark.
 
 import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -69,7 +70,7 @@ async function hasSwitched(port: number): Promise<boolean> {
   return /^troika_pool_key_switches_total [1-9]/m.test(metrics);
 }
 
-/** @param paths has an empty `calculator` if there is none */
+/** Runs the comparison. `paths.calculator` is an empty string if there is no native calculator. */
 export async function compareFrequentKey(paths: TaskPaths): Promise<void> {
   const work = basename(paths.zkey);
   const { file, ms } = await deriveOnce(paths.zkey);

@@ -1,5 +1,7 @@
-// The pool's own cost of a witness command, as a share of the proof. The pool writes the input, starts and watches the command, checks the
-// witness, reads it into the prover's memory and removes it. The command only moves a finished witness into place, so it costs almost nothing.
+// Measures the pool's overhead for running a witness command, relative to the proving time. The pool writes
+// the input, starts and monitors the command, validates the witness, loads it into the prover's memory and
+// deletes it. The command itself costs almost nothing, because it only moves a precomputed witness into
+// place.
 
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +14,7 @@ import { lineOf } from "../figure.ts";
 import { AVX2, processorMs, ROUNDS } from "./compare.ts";
 import { fittedJob } from "./fitted-job.ts";
 
-/** The kernel counts processor time in steps of 10 ms. */
+/** We average several runs, because the kernel counts CPU time in 10 ms ticks. */
 const REPEATS = 5;
 
 async function timeOf(work: () => Promise<unknown>): Promise<number> {

@@ -1,6 +1,7 @@
-// The CPU time and the elapsed time of one Groth16 proof at a time from a witness file, by the built-in prover and by rapidsnark. Both keep
-// their key loaded and may use all cores. The built-in prover's time includes its verification of the proof. The elapsed time needs a
-// quiet machine, and for rapidsnark it includes the verification too.
+// Compares the built-in prover with rapidsnark on one Groth16 proof at a time, starting from a witness file.
+// Both keep their key loaded and may use all cores. Elapsed time includes verifying the proof for both
+// provers, but CPU time includes it only for the built-in one. Elapsed times are only meaningful on an
+// otherwise idle machine.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,6 +1,8 @@
-// Compares whole tasks with those of the commit AGAINST, in real pools, for a key without derived points. The key may be for Groth16 or PLONK.
+// Compares end-to-end tasks in real pools with the commit in AGAINST, for a Groth16 or PLONK key without
+// derived points.
 //
-// A key's first tasks are measured in new pools, from the start of their processes. Its later tasks are measured after WARM_UP others.
+// Cold performance is measured in fresh pools and includes process startup. Warm performance is measured
+// after WARM_UP tasks.
 
 import { basename } from "node:path";
 import {
@@ -14,7 +16,7 @@ import {
 } from "./compare.ts";
 import { TASKS_PER_TURN, type TaskPaths, WARM_UP, withTaskPools } from "./whole-task.ts";
 
-/** The kernel counts CPU time in steps of 10 ms, so a turn needs several short tasks. */
+/** The kernel counts CPU time in 10 ms ticks, so each measurement must cover several short tasks. */
 const LATER_TASKS_PER_TURN = 2 * TASKS_PER_TURN;
 
 export async function compareWithOtherCommit(paths: TaskPaths): Promise<void> {

@@ -1,5 +1,6 @@
-// The processor time of a whole PLONK task in a real pool, with the built-in prover and with snarkjs. It includes the witness, the check of
-// the proof and the pool's requests, but not the cluster, which verifies each proof again. Each pool has one thread and one core.
+// Compares the built-in prover with snarkjs by the CPU time of an end-to-end PLONK task in a real pool. This
+// includes the pool's witness generation, proof verification and requests, but not the cluster, which
+// verifies each proof again. Each pool uses one thread and one core.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +13,10 @@ import { startPool } from "../pool.ts";
 import { type Contender, printComparison, timeInTurns } from "./compare.ts";
 import { poseidonJob } from "./poseidon-chain.ts";
 
-/** The built-in prover first makes this many proofs, because it precomputes points only for a key that is used often. */
+/**
+ * The number of warm-up proofs for the built-in prover, which precomputes points only for frequently used
+ * keys.
+ */
 const WARM_UP = Number(process.env.WARM_UP ?? 10);
 const TASK_TIMEOUT_MS = 1_800_000;
 
@@ -22,7 +26,7 @@ export async function comparePlonkTasks(hashes: number): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "troika-bench-"));
   const cluster = await startCluster();
   const client = createClient({ url: cluster.url, retry_for_ms: 600_000 });
-  // A repeated task would get the result of the first.
+  // Give each task a unique input, because a duplicate would reuse the first task's result.
   let submitted = 0;
 
   function poolContender(name: string, GROTH16_PROVER: string): Contender {

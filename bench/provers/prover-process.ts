@@ -1,6 +1,7 @@
-// The proving threads of one checkout, in a process of their own, because V8's flag for AVX2 holds for a whole process.
+// Runs one checkout's proving threads in a separate process, because V8's AVX2 flag is process-wide.
 //
-// compare.ts forks this file with the URL of the checkout and the number of cores. Each message is a job, and is answered when it is proved.
+// compare.ts forks this file with the checkout's URL and the number of cores. It sends jobs as messages, and
+// we reply to each once it is proved.
 
 import type { ThreadJob } from "../../worker-sim/prover/thread-job.ts";
 import type * as threads from "../../worker-sim/prover/dispatch/threads.ts";

@@ -1,6 +1,8 @@
-// How long a derivation takes while proofs keep every core busy. The result is a ratio of CPU times, so other programs hardly affect it: the
-// time of each proving thread until the key has switched, divided by the time of the derivation itself. That leaves out the start of the
-// derivation's thread, which runs at normal priority. It needs Linux.
+// Measures how much slower deriving a key's points becomes while proofs keep every core busy. Linux only.
+//
+// The result is the CPU time that each proving thread uses until the derived points are ready, divided by the
+// CPU time of the derivation. As a ratio of CPU times, it is barely affected by other programs. It excludes
+// the startup of the derivation's thread, which runs at normal priority.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism, constants, loadavg } from "node:os";
@@ -18,7 +20,7 @@ const CORES = availableParallelism();
 const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
 const COUNTS_MAX = 10_000;
 
-/** Returns the clock ticks that the living threads of this priority have used. */
+/** Returns the total CPU ticks used by the live threads with this priority. */
 function ticksAt(priority: number): number {
   return readdirSync("/proc/self/task").reduce((sum, thread) => {
     try {
@@ -52,7 +54,7 @@ export async function measureSaturatedDerivation(): Promise<void> {
     }
     await proveMany({ prove: () => run(job) }, 2 * CORES);
     const proving = Promise.all(Array.from({ length: 2 * CORES }, keepBusy));
-    // These counts earn the derivation at once.
+    // Record enough fake usage to trigger the derivation immediately.
     const counts = { circuit: "bits", msm_sizes: [], domain_sizes: { U: 0, Q: 0 } };
     for (let i = 0; i < COUNTS_MAX; i++) keys.countOnDomain("key", counts);
     for (; ticksAt(PRIORITY_LOW) === 0; await sleep(100)) keys.countOnDomain("key", counts);

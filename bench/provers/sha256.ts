@@ -1,4 +1,5 @@
-// circomlib's SHA-256 for a message of some blocks, with about 30,000 constraints for each. Its files are made once, and cached.
+// A job for circomlib's SHA-256 circuit, which has about 30,000 constraints per message block. Its files are
+// built once and cached.
 
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
@@ -12,7 +13,7 @@ export function sha256Job(blocks: number): ThreadJob {
   const path = (ending: string) => cachedPath(circuit + ending);
   const files = { wasm: path(`_js/${circuit}.wasm`), zkey: path(".zkey") };
   if (!existsSync(files.zkey) || !existsSync(path("_cpp"))) {
-    // As in most uses of SHA-256, the hash is not 256 public signals.
+    // Pack the hash into one output, because real circuits rarely expose it as 256 public signals.
     const source = `pragma circom 2.0.0;
       include "circomlib/circuits/sha256/sha256.circom";
       include "circomlib/circuits/bitify.circom";
@@ -38,7 +39,10 @@ export function sha256Job(blocks: number): ThreadJob {
   };
 }
 
-/** Also builds the circuit's C++ calculator. Returns the paths of the zkey, the wasm, the calculator and the input. */
+/**
+ * Builds the circuit and its C++ witness calculator. Returns the paths of the zkey, the wasm, the calculator
+ * and the input.
+ */
 export function sha256Paths(blocks: number): readonly string[] {
   const { circuit, input } = sha256Job(blocks);
   const path = (ending: string) => cachedPath(circuit + ending);

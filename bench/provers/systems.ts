@@ -1,4 +1,5 @@
-// One circuit in the three systems that the pool's threads prove: Groth16 and PLONK by the built-in prover, and FFLONK by snarkjs.
+// Benchmarks the same circuit under three proof systems: Groth16 and PLONK with the built-in prover, and
+// FFLONK with snarkjs.
 
 import { type Contender, forkedContender, printComparison, timeInTurns } from "./compare.ts";
 import { CONSTRAINTS_PER_HASH, poseidonJob } from "./poseidon-chain.ts";
@@ -9,7 +10,7 @@ export async function compareSystems(hashes: number): Promise<void> {
     return forkedContender(system, new URL("../..", import.meta.url), poseidonJob(hashes, system), env);
   });
   try {
-    // V8 optimises the built-in prover only during its first proofs, because they are short.
+    // The built-in prover's proofs are short, so V8 needs several of them to optimize its code.
     for (const { name, prove } of contenders)
       for (let left = name === "fflonk" ? 1 : 5; left > 0; left--) await prove();
     printComparison(

@@ -1,6 +1,9 @@
-// The processor time of a whole task, from its input to its verified proof, in real pools with the wasm and with a witness command. It includes a pool's
-// child processes and its requests, but not the cluster. The peer is the same calculator with rapidsnark, whose key stays loaded. The
-// cluster verifies the peer's proofs, so the peer pays for no verification.
+// Measures the CPU time of an end-to-end task, from input to verified proof, in real pools that use either
+// the wasm calculator or a witness command. This includes the pool's child processes and requests, but not
+// the cluster.
+//
+// The baseline (the "peer") is the same native calculator plus rapidsnark with its key kept loaded. The
+// cluster verifies the peer's proofs, so its time excludes verification.
 
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -17,13 +20,21 @@ import { type Contender, printComparison, proveMany, timeInTurns } from "./compa
 
 const CORES = availableParallelism();
 const CIRCUIT = "measured";
-/** Each pool first makes this many proofs. It precomputes points and recompiles the calculator only for a circuit that is used often. */
+/**
+ * The number of warm-up proofs per pool. A pool precomputes points and recompiles the calculator only for
+ * frequently used circuits.
+ */
 export const WARM_UP = Number(process.env.WARM_UP ?? 2 * CORES);
 export const TASKS_PER_TURN = Number(process.env.TASKS_PER_TURN ?? 2 * CORES);
 
 export type TaskPaths = Readonly<Record<"zkey" | "wasm" | "calculator" | "input", string>>;
 
-/** @param installed has `include/prover.h` and `lib/librapidsnark.so`, as a release of rapidsnark does */
+/**
+ * Builds and starts the rapidsnark baseline.
+ *
+ * @param installed A directory with `include/prover.h` and `lib/librapidsnark.so`, such as an unpacked
+ *   rapidsnark release.
+ */
 export function peerContender(
   installed: string,
   { zkey, calculator, input }: Omit<TaskPaths, "wasm">,
@@ -62,11 +73,14 @@ interface TaskPools {
     name: string,
     options?: { readonly has_command?: boolean; readonly env?: NodeJS.ProcessEnv; readonly checkout?: URL },
   ): Contender;
-  /** Starts the peer, if RAPIDSNARK_DIR is set. */
+  /** Starts the rapidsnark baseline if RAPIDSNARK_DIR is set. */
   addPeer(): Contender | undefined;
 }
 
-/** Starts a cluster that has the circuit. Afterwards it stops the cluster, and the contenders that `use` has added. */
+/**
+ * Starts a cluster, registers the circuit and calls `use`. Afterward, stops the cluster and any contenders
+ * that `use` added.
+ */
 export async function withTaskPools(
   paths: TaskPaths,
   use: (pools: TaskPools) => Promise<void>,
@@ -91,7 +105,8 @@ export async function withTaskPools(
       ...env,
     };
     async function prove(): Promise<void> {
-      // A repeated task would get the result of the first. An empty list makes the input differ, and sets no signal.
+      // A duplicate task would reuse the first one's result. Adding an empty array makes the input unique
+      // without setting any signal.
       const task = { input: { ...input, [`task_${++submitted}`]: [] }, requires: { witness: name } };
       const { task_id } = await client.tasks.submit(CIRCUIT, task);
       const { status, error } = await client.tasks.wait(task_id, { timeout_ms: 600_000 });

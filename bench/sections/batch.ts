@@ -1,4 +1,7 @@
-/** Batches of a hundred tasks beside those to a queue in PostgreSQL and etcd's transactions of a hundred puts. */
+/**
+ * Compares submitting batches of 100 tasks to Troika and to a PostgreSQL queue, and with etcd transactions of
+ * 100 puts.
+ */
 
 import { measure, measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";

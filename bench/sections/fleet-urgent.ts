@@ -1,4 +1,7 @@
-/** Urgent tasks arrive at four busy workers whose proofs differ in length. The provers sleep, and write down when they begin. */
+/**
+ * Measures how soon urgent tasks start on four busy workers whose proofs vary in length. The fake provers
+ * record their start time and then sleep.
+ */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../test/cluster/harness.ts";
@@ -14,9 +17,12 @@ const DOWNLOAD_MS = 300;
 export const URGENT_TITLE = `latest start of ${URGENT} urgent tasks among ${BACKLOG} of 1.5 to 9 s, ${WORKERS} workers`;
 
 export interface Urgent {
-  /** For each urgent task: at which of the slots that became free after its first download it began, from 1. */
+  /**
+   * Which free slot each urgent task started in. 1 means the first slot to open up after its file was first
+   * downloaded.
+   */
   readonly slots: readonly number[];
-  /** For each: the time from its submission until it began. */
+  /** Each urgent task's wait from submission to start. */
   readonly waits_ms: readonly number[];
   /** The time for all tasks. */
   readonly ms: number;
@@ -65,7 +71,7 @@ export async function measureUrgent(url: string, checkout?: URL): Promise<Urgent
     const lines = pools.flatMap((pool) => pool.lines("starts")).map((line) => line.split(" "));
     const began = new Map(lines.map(([task_id, at]) => [task_id, Number(at)]));
     const beganAt = (task_id: string): number => began.get(task_id) ?? Infinity;
-    // With a backlog, each slot that becomes free begins a task.
+    // With a backlog, every slot that opens up starts a task, so counting starts counts free slots.
     const slots = urgent.map(({ task_id, path }) => {
       const from = downloaded_at.get(path) ?? 0;
       return 1 + [...began.values()].filter((at) => at > from && at < beganAt(task_id)).length;

@@ -1,8 +1,10 @@
 /**
- * How long real pools and a real cluster take for a backlog, against the least time that its proofs allow. The provers sleep, and
- * the bucket and the cluster's store are slow on purpose. The last release does the same work in the same run. It comes from git,
- * or from the folder that `RELEASE_CHECKOUT` names. `FLEET_CASES=keys,many` chooses cases, and `--quick` leaves
- * the release out. `FLEET_RUNS` says how often each case runs.
+ * Measures how long real pools and a real cluster take to drain a backlog, relative to the theoretical
+ * minimum. The provers just sleep, and downloads and uploads are deliberately slow.
+ *
+ * The same work also runs on the last release, which comes from git or from the directory in
+ * `RELEASE_CHECKOUT`. `--quick` skips that comparison. `FLEET_CASES=keys,many` selects cases, and
+ * `FLEET_RUNS` sets how many times each one runs.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -22,10 +24,10 @@ interface Case {
   readonly proof_ms: number;
   readonly download_ms?: number;
   readonly upload_ms?: number;
-  /** With it, the programs stay between proofs. */
+  /** The time to load a key. If set, the provers are long-running programs that are reused between proofs. */
   readonly load_ms?: number;
   readonly circuits?: number;
-  /** Each has one GPU, and proves all circuits. */
+  /** The number of workers. Each has one GPU and proves all circuits. */
   readonly workers?: number;
 }
 
@@ -37,7 +39,10 @@ const CASES: readonly Case[] = [
   { name: "many", target: 1.15, tasks: 100, proof_ms: 2_000, load_ms: 4_000, circuits: 5, workers: 20 },
 ];
 
-/** Nothing overlaps the first download and the last upload. Each worker loads a key, and each key is loaded. */
+/**
+ * Returns the minimum possible time for a case. The first download and the last upload can't overlap with
+ * proving. Every worker must load at least one key, and every key must be loaded at least once.
+ */
 function lowerBound(work: Case): number {
   const { tasks, proof_ms, download_ms = 0, upload_ms = 0, load_ms = 0, circuits = 1, workers = 1 } = work;
   return download_ms + (tasks * proof_ms + Math.max(circuits, workers) * load_ms) / workers + upload_ms;
@@ -73,7 +78,7 @@ async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: n
       return fetch(input, init);
     };
     const names = await Promise.all(Array.from({ length: circuits }, shop.circuit));
-    // Each result differs, because the cluster needs no upload of bytes that it has.
+    // Make each result unique, because the upload is skipped if the cluster already has the same content.
     const prove = `sleep ${proof_ms / 1_000}; echo "$0$output" >`;
     const pools = await Promise.all(
       Array.from({ length: workers }, () => {
@@ -98,13 +103,14 @@ async function measure(work: Case, url: string, checkout?: URL): Promise<{ ms: n
       input: { n: randomUUID() },
       ...(download_ms !== undefined && { files: { trace: shop.file() } }),
     }));
-    // The pools' threads have started. One request makes the tasks of all circuits arrive together.
+    // Wait for the pools' threads to finish starting. Then submit one batch, so that all circuits' tasks
+    // arrive together.
     await eventually("this process is idle", isIdle, 60_000);
     const start = Date.now();
     const submitted = await shop.client.tasks.batch(items);
     const task_ids = submitted.items.flatMap((item) => ("task_id" in item ? item.task_id : []));
     if (task_ids.length < tasks) throw new Error(`tasks were refused: ${JSON.stringify(submitted)}`);
-    // The last task first, so that the questions do not compete with the pools for the cluster.
+    // Wait for the last task first, so that our polling doesn't compete with the pools' requests.
     let end = start;
     for (const task_id of task_ids.toReversed()) {
       const { status, error, completed_at = "" } = await shop.ended(task_id);
@@ -141,7 +147,7 @@ export const fleet: Section = {
     for (const work of CASES.filter(({ name }) => isChosen(name))) {
       const bound = lowerBound(work);
       const turns = versions.map((version) => ({ ...version, samples: [] as number[] }));
-      // The versions take turns, because the machine's speed drifts.
+      // Alternate between the versions, because the machine's speed drifts.
       for (let run = 0; run < Number(runs); run++) {
         for (const { label, url, checkout, samples } of turns) {
           const { ms, loads } = await measure(work, url, checkout);

@@ -1,6 +1,6 @@
 /**
- * Single submissions beside those to a queue in PostgreSQL, etcd's puts and NATS's publications, all with the same
- * generator in turn.
+ * Compares single submissions to Troika with a PostgreSQL queue, etcd puts and NATS publishes, using the same
+ * load generator for each.
  */
 
 import { drive, type Measured } from "../../test/support/generator.ts";

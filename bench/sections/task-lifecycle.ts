@@ -1,6 +1,6 @@
 /**
- * Tasks from submission to completion, with provers that do no work, beside a queue in PostgreSQL, and the rows that this
- * writes.
+ * Compares Troika with a PostgreSQL queue on tasks from submission to completion, using no-op provers. Also
+ * has helpers for counting the rows written.
  */
 
 import { httpTo } from "../../test/support/generator.ts";
@@ -79,7 +79,7 @@ export async function rowsWritten(url: string): Promise<number> {
   return rows;
 }
 
-/** Writes everything that is still in memory only. */
+/** Forces a checkpoint, which flushes all changed records to their tables. */
 export async function checkpoint(url: string): Promise<void> {
   const response = await fetch(`${url}/api/v1/cluster/checkpoint`, { method: "POST" });
   if (!response.ok) throw new Error(`checkpoint: ${response.status} ${await response.text()}`);

@@ -1,4 +1,7 @@
-/** Tasks from submission to a verified Groth16 proof, beside a queue in PostgreSQL that verifies with snarkjs on all cores. */
+/**
+ * Measures throughput from submission to a verified Groth16 proof. The baseline is a PostgreSQL queue that
+ * verifies with snarkjs on all cores.
+ */
 import { httpTo } from "../../test/support/generator.ts";
 import { startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";

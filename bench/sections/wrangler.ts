@@ -1,4 +1,4 @@
-/** What the proxies of `wrangler dev` cost, on which `npm start` runs. */
+/** Measures the overhead of the proxies in `wrangler dev`, which `npm start` uses. */
 import { measureAt, startTroika } from "../../test/support/troika.ts";
 import type { Section } from "../figure.ts";
 import { LARGE_BACKLOG, submitNoop } from "../workloads.ts";

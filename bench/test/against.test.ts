@@ -29,7 +29,7 @@ test("a version that takes longer has a ratio below 1", () => {
   expect(verdictOf({ better: "lower", pairs })).toMatchObject({ result: "FAIL", median: 100 / 121 });
 });
 
-test("the versions take turns, each pair begins with the other one, and warm-ups do not count", async () => {
+test("alternates the versions, swaps which goes first in each pair, and discards warm-ups", async () => {
   const turns: Side[] = [];
   const amounts = { new: 1, old: 2 };
   const row: Row = {

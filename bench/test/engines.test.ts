@@ -1,4 +1,5 @@
-// The engine of snarkjs keeps the memory of its largest proof, which no reservation covers once that proof has ended.
+// The snarkjs engine holds on to the memory of its largest proof, which the pool no longer accounts for once
+// that proof finishes.
 
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -27,7 +28,8 @@ test("snarkjs keeps its engine after a small proof, and frees it after a large o
   }
   await prove(0);
   expect(engineThreads()).toBe(2);
-  // The size of its key makes a proof large, and padding is much cheaper to prove than constraints.
+  // A proof counts as large based on the size of its key, and padding is much cheaper to prove than
+  // constraints.
   await prove(0.021);
   await expect.poll(engineThreads).toBe(0);
   await prove(0);

@@ -5,21 +5,21 @@ const usage = (heap_mb: number): Usage => ({ heap_mb, resident_mb: 200, descript
 const samples = (heapAt: (nth: number) => number) =>
   Array.from({ length: 24 }, (_, nth) => usage(heapAt(nth)));
 
-test("a warm-up and one outlier are no leak", () => {
+test("doesn't report warm-up growth or a single outlier as a leak", () => {
   const loaded = samples((nth) => (nth === 23 ? 90 : Math.min(20, 5 * nth)));
   expect(leaksOf(loaded, usage(20))).toEqual([]);
 });
 
-test("steady growth is a leak, even if idleness ends it", () => {
+test("reports steady growth as a leak, even if the memory is freed when idle", () => {
   const loaded = samples((nth) => 20 + nth);
   expect(leaksOf(loaded, usage(20))).toEqual(["heap_mb rose by 11.0 in the second half"]);
 });
 
-test("what stays after idleness is a leak", () => {
+test("reports memory that is still held when idle as a leak", () => {
   const loaded = samples((nth) => (nth < 12 ? 20 : 30));
   expect(leaksOf(loaded, usage(30))).toEqual(["heap_mb is 10.0 higher when idle than in the second quarter"]);
 });
 
-test("too few samples do not pass", () => {
+test("fails if there are too few samples", () => {
   expect(leaksOf([], usage(20))).not.toEqual([]);
 });

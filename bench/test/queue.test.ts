@@ -1,4 +1,7 @@
-/** The queue in PostgreSQL that Troika is compared with stores what a coordinator must, on a majority of three disks. */
+/**
+ * Checks that the PostgreSQL baseline is a fair comparison: it stores everything that a task queue must, on
+ * at least two of three disks.
+ */
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Http, HttpError, httpTo } from "../../test/support/generator.ts";
@@ -47,7 +50,7 @@ async function query(text: string, values: readonly unknown[] = []) {
   }
 }
 
-test("a commit needs the disks of the primary and one of two standbys", async ({ skip }) => {
+test("a commit waits for fsync on the primary and one of the two standbys", async ({ skip }) => {
   if (missing !== undefined) skip(missing);
   const rows = await query(`SELECT current_setting('fsync') AS fsync,
     current_setting('synchronous_commit') AS commit, current_setting('synchronous_standby_names') AS standbys,

@@ -8,7 +8,7 @@ import { packageNotices } from "../notices.ts";
 import { ROOT } from "../packing.ts";
 import { directoryOf, requireLockedInstallation, withDependencies } from "./locked-packages.ts";
 
-/** Contents by path. */
+/** Maps each file's path to its contents. */
 export type Files = ReadonlyMap<string, Buffer>;
 
 /** Each project has its own names for the architectures. */
@@ -18,7 +18,10 @@ export const ARCHITECTURES = {
 } as const;
 export type Architecture = keyof typeof ARCHITECTURES;
 
-/** The patterns are narrow, because the guides create keys and tokens in a clone. */
+/**
+ * Keep these patterns narrow. Following the guides creates keys and tokens inside a clone, and they must not
+ * be shipped.
+ */
 const OWN_FILES = [
   "{package.json,LICENSE,README.md,CHANGELOG.md,CONTRIBUTING.md,SECURITY.md}",
   "cli/{troika,select-node}.js",

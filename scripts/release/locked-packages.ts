@@ -23,7 +23,10 @@ const readLock = (file: string): Readonly<Record<string, Locked>> =>
 const LOCKED = readLock("package-lock.json");
 const INSTALLED = readLock("node_modules/.package-lock.json");
 
-/** The Worker is bundled from the installed packages, so all of them matter. */
+/**
+ * Throws if any installed package differs from the lock file. We check all of them, because the Worker is
+ * bundled from `node_modules`.
+ */
 export function requireLockedInstallation(): void {
   for (const [path, { version, integrity }] of Object.entries(INSTALLED))
     if (LOCKED[path]?.version !== version || LOCKED[path]?.integrity !== integrity)

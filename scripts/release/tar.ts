@@ -4,7 +4,7 @@ import { Pax } from "tar/pax";
 import type { Files } from "./contents.ts";
 
 const BLOCK_BYTES = 512;
-/** GNU tar warns about the time 0. */
+/** A fixed timestamp. It isn't zero, because GNU tar warns about that. */
 const MTIME = new Date("2020-01-01T00:00:00Z");
 
 function* header(path: string, type: "File" | "Directory", mode: number, size: number): Generator<Buffer> {
@@ -17,7 +17,10 @@ function* header(path: string, type: "File" | "Directory", mode: number, size: n
 const isProgram = (content: Buffer): boolean =>
   ["\x7fELF", "#!"].some((magic) => content.toString("latin1", 0, magic.length) === magic);
 
-/** The top-level directories have no entries, because tar would apply their owner and mode to the existing `bin` and `lib`. */
+/**
+ * Yields the blocks of a tar file. It omits entries for the top-level directories, because extracting them
+ * would change the owner and mode of the existing `bin` and `lib`.
+ */
 export function* tarOf(files: Files): Generator<Buffer> {
   const directories = new Set<string>();
   for (const [path, content] of files) {

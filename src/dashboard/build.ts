@@ -1,6 +1,6 @@
 /**
- * Bundles the dashboard into one file of texts, which the Worker imports. `wrangler.toml` runs this before every bundle of the
- * Worker, and so does test/support/bundle.ts.
+ * Bundles the dashboard's assets into one JSON file, which the Worker imports. Both `wrangler.toml` and
+ * test/support/bundle.ts run this before they bundle the Worker.
  */
 
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
@@ -17,7 +17,7 @@ import { SP1_WASM_FILE, withMemoryLimit } from "../proofs/systems/sp1-compressed
 const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const DIRECTORY = here("../../.dashboard");
 
-/** The files by the names under which the browser loads them. */
+/** Builds the assets and returns their contents, keyed by the file name that the browser requests. */
 export async function dashboardFiles(): Promise<Readonly<Record<string, string>>> {
   const options = {
     outdir: DIRECTORY,
@@ -43,13 +43,19 @@ export async function dashboardFiles(): Promise<Readonly<Record<string, string>>
   ]);
 }
 
-/** The module is written here because existing configurations run only this script. */
+/**
+ * Extracts mcl's WebAssembly from its loader. This is part of the dashboard's build because existing
+ * configurations run only this script.
+ */
 export async function mclWasm(): Promise<Buffer> {
   const loader = await readFile(createRequire(import.meta.url).resolve(MCL_LOADER), "utf8");
   return Buffer.from(moduleIn(loader), "base64");
 }
 
-/** The single-threaded build is in the package only as a data URL for browsers. */
+/**
+ * Extracts Barretenberg's single-threaded WebAssembly, which the package ships only as a data URL for
+ * browsers.
+ */
 export async function bbWasm(): Promise<Buffer> {
   const entry = createRequire(import.meta.url).resolve("@aztec/bb.js");
   const loader = join(entry, "../../browser/barretenberg_wasm/fetch_code/browser/barretenberg.js");
@@ -65,7 +71,7 @@ export async function sp1Wasm(): Promise<Buffer> {
   return Buffer.from(withMemoryLimit(await readFile(createRequire(import.meta.url).resolve(SP1_WASM_FILE))));
 }
 
-/** The WebAssembly that the Worker takes from packages, by the names under which it imports them. */
+/** The WebAssembly modules extracted from packages, keyed by the file name that the Worker imports. */
 export const WASM_FILES = { "mcl.wasm": mclWasm, "bb.wasm": bbWasm, "sp1.wasm": sp1Wasm };
 
 export async function buildDashboard(): Promise<Readonly<Record<string, string>>> {
@@ -75,7 +81,10 @@ export async function buildDashboard(): Promise<Readonly<Record<string, string>>
   return files;
 }
 
-/** Another process may build or read the file at the same time, so it is replaced at once, and only if it has changed. */
+/**
+ * Replaces a file atomically, and only if it has changed, because another process may be building or reading
+ * it concurrently.
+ */
 async function write(name: string, content: Buffer): Promise<void> {
   const file = `${DIRECTORY}/${name}`;
   if ((await readFile(file).catch(() => undefined))?.equals(content)) return;

@@ -1,4 +1,4 @@
-/** What every view has: navigation, search, the state of the cluster, notices and dialogs. */
+/** The layout shared by all views: navigation, search, cluster status, notices and dialogs. */
 import { effect, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { addShortcuts } from "./keys.ts";
@@ -89,7 +89,7 @@ function Search() {
   );
 }
 
-/** Whether the page shows the present, in one word. */
+/** A button that shows whether updates are live, idle or paused, and toggles pausing. */
 function Liveness() {
   const [word, tone] = paused.value
     ? ["Paused", "muted"]
@@ -111,7 +111,10 @@ function Liveness() {
   );
 }
 
-/** Shows the state of the cluster above every view except the overview, which says more. */
+/**
+ * Shows a banner when the cluster needs attention. The overview doesn't get one, because it has its own, more
+ * detailed status.
+ */
 function State() {
   const { mood, headline, detail } = verdict.value;
   if (place.value.view === "overview" || mood === "good") return null;

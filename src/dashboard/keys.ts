@@ -20,7 +20,7 @@ export function setEnabled(on: boolean): void {
 
 export const shortcuts = signal<readonly Shortcut[]>([]);
 
-/** @returns a function that removes them */
+/** Registers shortcuts, and returns a function that removes them. */
 export function addShortcuts(...added: readonly Shortcut[]): () => void {
   shortcuts.value = [...shortcuts.peek(), ...added];
   return () => {
@@ -43,7 +43,8 @@ export function listenToKeys(): void {
     if (!enabled.peek() || ctrlKey || metaKey || altKey || isTyping(target)) return;
     if (document.querySelector("dialog[open]") !== null) return;
     const sequence = Date.now() - firstAt < SEQUENCE_MS ? `${first} ${key}` : key;
-    // `g t` has precedence over `t`, and the shortcuts of the view over those of the frame.
+    // A sequence such as `g t` takes precedence over `t`, and a view's shortcuts take precedence over global
+    // ones.
     const found =
       shortcuts.peek().findLast(({ keys }) => keys === sequence) ??
       shortcuts.peek().findLast(({ keys }) => keys === key);

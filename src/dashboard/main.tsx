@@ -1,4 +1,4 @@
-/** Starts the page. */
+/** The dashboard's entry point. */
 import { render } from "preact";
 import { Frame } from "./frame.tsx";
 import { listenToKeys } from "./keys.ts";

@@ -1,4 +1,7 @@
-/** Errors, descriptions and tags come from other people. No page shows their escapes, or lets them reorder its text. */
+/**
+ * Strips control characters from rendered text. Errors, descriptions and tags are untrusted, and could
+ * contain escape sequences or bidirectional overrides.
+ */
 import { options } from "preact";
 import { withoutControls } from "../telemetry/printable.ts";
 
@@ -7,7 +10,9 @@ function plain(content: unknown): unknown {
   return typeof content === "string" ? withoutControls(content) : content;
 }
 
-/** Applies to the text and the title of every element, so that a new page cannot forget it. */
+/**
+ * Installs a Preact hook that sanitizes every element's text and title, so that no view can forget to do so.
+ */
 export function dropControls(): void {
   const next = options.vnode;
   options.vnode = (vnode) => {

@@ -1,6 +1,6 @@
 /**
- * The address of a view is in the fragment, like `#/tasks?status=failed`. So the page works under any path, and filters are never
- * sent to the server.
+ * Hash-based routing, such as `#/tasks?status=failed`. This lets the page work under any path, and keeps
+ * filters out of the request for the page itself.
  */
 import { signal } from "@preact/signals";
 import { notePosition } from "./scrolling.ts";
@@ -24,7 +24,7 @@ export interface Place {
   readonly query: Readonly<Record<string, string>>;
 }
 
-/** Views of one thing get its id. */
+/** Props for a detail view, which shows a single task, circuit or worker. */
 export interface DetailProps {
   readonly id: string;
 }
@@ -39,7 +39,10 @@ export function placeOf(fragment: string): Place {
   };
 }
 
-/** Returns a text with invalid percent-encoding unchanged, so that the view finds nothing with this id. */
+/**
+ * Decodes a URL component. Malformed input is returned unchanged, so the view simply reports that the ID
+ * wasn't found.
+ */
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
@@ -48,7 +51,7 @@ function decoded(text: string): string {
   }
 }
 
-/** Parameters without a value are left out. */
+/** Builds a link to a view, omitting empty query parameters. */
 export function href(
   view: ViewName,
   id?: string,

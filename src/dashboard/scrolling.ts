@@ -1,4 +1,6 @@
-/** A new view begins at its top. Going back or forward returns to where the user was. */
+/**
+ * Scrolls to the top when a new view opens, and restores the scroll position on back and forward navigation.
+ */
 import { useLayoutEffect } from "preact/hooks";
 
 interface Place {
@@ -12,7 +14,7 @@ history.scrollRestoration = "manual";
 /** The scroll positions, by the id that this module gives to each entry of the browser's history. */
 const positions = new Map<string, number>();
 let entry = entryOf(history.state) ?? newEntry();
-/** Where the next view begins; undefined: the page stays where it is. */
+/** The position to scroll to after the next render, or undefined to leave it unchanged. */
 let wanted: number | undefined;
 
 function entryOf(state: unknown): string | undefined {
@@ -25,7 +27,10 @@ function newEntry(): string {
   return id;
 }
 
-/** Must run when the address has changed, and before the page does. */
+/**
+ * Saves the current scroll position and chooses the next one. Call it after the URL changes, but before the
+ * new view renders.
+ */
 export function notePosition(from: Place, to: Place): void {
   positions.set(entry, scrollY);
   const known = entryOf(history.state);
@@ -35,7 +40,7 @@ export function notePosition(from: Place, to: Place): void {
   wanted = known === undefined ? (isSame ? undefined : 0) : (positions.get(known) ?? 0);
 }
 
-/** Moves the page after a component has drawn this place. */
+/** Applies the pending scroll position once the route has rendered. */
 export function useScrolling(place: Place): void {
   useLayoutEffect(() => {
     if (wanted !== undefined) scrollTo(0, wanted);

@@ -1,4 +1,4 @@
-/** Where a search leads: to a task, a worker or a circuit, or to the list of tasks with a filter. */
+/** Resolves a search query to a task, a worker, a circuit or a filtered task list. */
 
 import { client } from "./live/session.ts";
 import { type Filter, listFilter } from "./model/tasks/filter.ts";
@@ -8,7 +8,7 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 /** Matches a short id as lists show it, or any part of an id. */
 const PART_OF_ID = /^[0-9a-f-]{4,36}((…|\.{3})[0-9a-f-]{0,32})?$/i;
 const FILTERS = new Set(["id", "status", "circuit", "tag", "worker_id"]);
-/** Words of the page for fields of the API. */
+/** Maps search prefixes to the API's field names. */
 const ALIASES: Readonly<Record<string, string>> = { worker: "worker_id", prover: "worker_id" };
 
 const AT_ONCE = { consistency: "stale", retry_for_ms: 0 } as const;
@@ -16,8 +16,9 @@ const AT_ONCE = { consistency: "stale", retry_for_ms: 0 } as const;
 const exists = (read: Promise<unknown>): Promise<boolean> => read.then(Boolean, () => false);
 
 /**
- * Returns the first of the filters that matches a task, or undefined. It follows all pages, because each covers only a part of the
- * history. The filters take turns, so that a recent match is found at once.
+ * Returns a filter that matches some task, or undefined if none does. Each request scans only part of the
+ * history, so we follow the cursors to the end. All filters advance in parallel, so a recent match for any of
+ * them is found quickly.
  */
 async function firstMatching(filters: readonly Filter[]): Promise<Filter | undefined> {
   const { tasks } = client.peek();
@@ -38,7 +39,10 @@ async function firstMatching(filters: readonly Filter[]): Promise<Filter | undef
   return undefined;
 }
 
-/** A text can name several things, and a number or the name of a container looks like a part of an id. */
+/**
+ * Resolves free text to a route. We prefer workers, circuits, tags and names over partial IDs, because a
+ * number or container name can look like part of an ID.
+ */
 async function placeOfName(name: string): Promise<string> {
   const { workers, circuits, tasks } = client.peek();
   const [isProver, isCircuit, wasProver] = await Promise.all([
@@ -56,7 +60,10 @@ async function placeOfName(name: string): Promise<string> {
   return href("tasks", undefined, filter ?? byId ?? { name });
 }
 
-/** A program may have named or tagged a task with a UUID of its own, such as that of an order. */
+/**
+ * Resolves a UUID to a route. If it isn't a task ID, we try tags and names, because clients may label tasks
+ * with their own UUIDs, such as order IDs.
+ */
 async function placeOfUuid(text: string): Promise<string> {
   const task_id = text.toLowerCase();
   const isTask = await exists(client.peek().tasks.get(task_id, AT_ONCE));
@@ -64,7 +71,10 @@ async function placeOfUuid(text: string): Promise<string> {
   return filter === undefined ? href("tasks", task_id) : href("tasks", undefined, filter);
 }
 
-/** Accepts a task's id or a part of it, its name, a tag, the name of a worker or circuit, or filters like `status:failed tag:night`. */
+/**
+ * Returns the link for a search query. Accepts a full or partial task ID, a task name, a tag, a worker or
+ * circuit name, or filters such as `status:failed tag:night`.
+ */
 export async function findPlace(text: string): Promise<string> {
   // A name can have spaces, so `name:` takes the rest of the text.
   const [, others = text, name] = /^(.*?)(?:^|\s)name:\s*(.+)$/.exec(text.trim()) ?? [];

@@ -13,7 +13,10 @@ import { verifyingKeyHash } from "../proofs/verifying-key.ts";
 export interface ProofCheck {
   readonly task_id: string;
   readonly circuit: string;
-  /** The hash of a registered key leaves out the fields that verification does not use. */
+  /**
+   * Whether the circuit is registered rather than built in. If so, its key hash covers only the fields used
+   * for verification.
+   */
   readonly registered: boolean;
   readonly verifying_key: unknown;
   readonly proof: unknown;
@@ -30,7 +33,7 @@ export interface CheckedProof {
   readonly context: string;
 }
 
-/** To prepare a key takes longer than to verify a proof, so the last verifier is kept. */
+/** Caches the last verifier, because preparing a key takes longer than verifying a proof. */
 let last: { readonly key_hash: string; readonly verifier: KeyVerifier } | undefined;
 
 function check({

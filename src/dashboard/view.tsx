@@ -1,4 +1,7 @@
-/** The view that the address names. Only the overview comes with the page. */
+/**
+ * Renders the view for the current route. Only the overview is in the initial bundle, and the rest are loaded
+ * lazily.
+ */
 import { signal } from "@preact/signals";
 import { useLayoutEffect } from "preact/hooks";
 import { Button, Empty, Loading } from "./parts/basics.tsx";
@@ -20,7 +23,7 @@ export function View() {
   }, [view]);
   if (view === "overview") return <OverviewView />;
   if (later.value === undefined) return <Loading />;
-  // Browsers remember a failed import, and a deployment renames the file: only a reload helps.
+  // Only a reload can recover, because browsers cache failed imports and a new deployment renames the bundle.
   if (later.value === "failed")
     return (
       <Empty title="This view could not be loaded">

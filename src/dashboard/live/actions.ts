@@ -1,4 +1,4 @@
-/** What a user does on the page, and the notices that say how it ended. */
+/** Runs user actions, and shows their outcomes as notices. */
 import { signal } from "@preact/signals";
 import type { ClientError } from "../../client/index.ts";
 import { refresh } from "./overview.ts";
@@ -20,7 +20,7 @@ export function dismiss(id: number): void {
   notices.value = notices.peek().filter((notice) => notice.id !== id);
 }
 
-/** An error stays until it is dismissed. */
+/** Shows a notice. It disappears after a few seconds, unless it reports an error. */
 export function notify(text: string, error?: ClientError): void {
   const id = ++last;
   notices.value = [
@@ -31,11 +31,11 @@ export function notify(text: string, error?: ClientError): void {
 }
 
 /**
- * Runs what a user asked for, says how it ended, and reads the state of the cluster again.
+ * Runs a user action, shows a notice with the outcome, and refreshes the cluster's state.
  *
- * @param what like "Cancel the task": the notice of a failure begins with it
- * @param done like "The task is cancelled"
- * @returns undefined after a failure
+ * @param what The prefix for the error notice, such as "Cancel the task".
+ * @param done The success notice, such as "The task is cancelled".
+ * @returns The action's result, or undefined if it failed.
  */
 export async function act<Result>(
   what: string,

@@ -1,6 +1,7 @@
 /**
- * Stops the leader, or hands its leadership over, and measures how long no write can be committed. Another replica reports the
- * election on its event stream, and `/readyz` tells whether a write could be committed.
+ * Runs a failover drill: stops the leader or transfers leadership, and measures how long writes are
+ * unavailable. We watch another replica's event stream for the election, and poll `/readyz` to see when
+ * writes can commit again.
  */
 import { signal } from "@preact/signals";
 import { type Client, ClientError, type StreamedEvent } from "../../client/index.ts";
@@ -14,7 +15,7 @@ import { client, clientOf } from "./session.ts";
 
 const WRITABLE_MS_MAX = 15_000;
 const PAUSE_MS = 10;
-/** How long the drill waits for the proofs that were under way. */
+/** How long the drill waits for the proofs that were in progress when it started. */
 const PROOFS_MS_MAX = 120_000;
 const PROOFS_MAX = 100;
 
@@ -44,7 +45,7 @@ function observe(event: StreamedEvent, at_ms: number): void {
   }
 }
 
-/** Ends the streams when the drill is over and no proof is awaited. */
+/** Closes the event stream once writes have resumed and all in-progress proofs have been accepted. */
 function endWhenProved(): void {
   const { proving, accepted, writable } = drill.peek() ?? {};
   if (writable !== undefined && [...(proving ?? [])].every((task_id) => accepted?.has(task_id)))
@@ -52,8 +53,8 @@ function endWhenProved(): void {
 }
 
 /**
- * Calls `use` with a client of `replica`. The local port of another replica has no route for it, so there the page's own
- * client is used.
+ * Calls `use` with a client for `replica`. A page served from one replica's local port can't reach the
+ * others, so in that case we fall back to the page's own client.
  */
 function asking<Result>(replica: string, use: (of: Client) => Promise<Result>): Promise<Result> {
   return use(clientOf(replica)).catch((error: unknown) => {
@@ -69,7 +70,7 @@ async function listen(replica: string, started: number, signal: AbortSignal): Pr
   });
 }
 
-/** Tasks that workers have now. */
+/** Returns the IDs of the tasks that are currently leased to workers. */
 async function tasksUnderWay(replica: string): Promise<ReadonlySet<string>> {
   const filter = { status: PROVING, limit: PROOFS_MAX, consistency: "stale" } as const;
   const { items } = await asking(replica, ({ tasks }) => tasks.list({ ...filter, retry_for_ms: 0 }));
@@ -90,7 +91,10 @@ async function untilWritable(started: number): Promise<Drill["writable"]> {
   return undefined;
 }
 
-/** A proof that arrived just before the leader was stopped is no longer under way, and no new leader will accept it. */
+/**
+ * Stops tracking tasks that finished just before the leader was stopped, because the new leader will never
+ * report them as completed.
+ */
 async function forgetEarlier(replica: string): Promise<void> {
   const still = await tasksUnderWay(replica);
   note(({ proving, accepted }) => ({
@@ -98,7 +102,7 @@ async function forgetEarlier(replica: string): Promise<void> {
   }));
 }
 
-/** Notes the new leader if the election was not seen on a stream. */
+/** Records the new leader from the overview, in case the event stream missed the election. */
 async function noteLeader({ at_ms }: NonNullable<Drill["writable"]>): Promise<void> {
   const { leader: now, term } = await clientOf().overview();
   note(({ leader, next }) =>
@@ -109,14 +113,14 @@ async function noteLeader({ at_ms }: NonNullable<Drill["writable"]>): Promise<vo
 }
 
 export async function startDrill(kind: Drill["kind"]): Promise<void> {
-  // The page may show the view of a single replica, so the whole cluster is asked.
+  // Fetch the cluster-wide overview, because the page may be showing a single replica's view.
   const seen = await clientOf()
     .overview()
     .catch(() => overview.peek());
   const leader = seen?.leader;
   if (seen === undefined || leader === undefined) return;
   const what = kind === "stop" ? `Stop ${leader}` : `Transfer leadership from ${leader}`;
-  // An idle cluster elects no leader until a request needs one.
+  // Wake an idle cluster first, because it won't hold an election until a request needs a leader.
   if (seen.asleep && (await act(what, () => clientOf().tasks.list({ limit: 1 }))) === undefined) return;
 
   watching.abort(new Error("another drill has begun"));
@@ -127,7 +131,7 @@ export async function startDrill(kind: Drill["kind"]): Promise<void> {
   const relax = watchClosely();
   const started = performance.now();
   drill.value = { kind, leader, proving, accepted: new Set() };
-  // If the stream fails, the drill still has `/readyz` and the overview.
+  // If the stream fails, the drill falls back on `/readyz` and the overview.
   listen(witness, started, drilled.signal).catch(() => undefined);
   const done = await act(what, async () => {
     if (kind === "stop") await clientOf().fault(leader, "stop");

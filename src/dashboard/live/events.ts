@@ -1,6 +1,6 @@
 /**
- * The stream of events, opened only while a view needs it, the page is visible and the cluster is awake: an open stream would keep
- * a replica of an idle cluster in memory.
+ * Manages the event stream. It is open only while a view needs it, the page is visible and the cluster is
+ * awake, because an open stream would keep an idle cluster's replica in memory.
  */
 import { effect, signal } from "@preact/signals";
 import type { StreamedEvent } from "../../client/index.ts";
@@ -17,7 +17,7 @@ export interface SystemEvent {
 export type Listener = (event: StreamedEvent) => void;
 
 const listeners = signal<ReadonlySet<Listener>>(new Set());
-/** There were too many events to show one by one, so the stream was closed. */
+/** True if we closed the stream because events were arriving too fast to display. */
 export const tooMany = signal(false);
 
 /** Calls `listener` for each new event until the returned function is called. */
@@ -29,7 +29,7 @@ export function follow(listener: Listener): () => void {
   };
 }
 
-/** Returns undefined for an event that a client has appended. */
+/** Extracts a system event's name and body. Returns undefined for events appended by clients. */
 export function systemEvent({ event }: StreamedEvent): SystemEvent | undefined {
   if (!("System" in event)) return undefined;
   const [entry] = Object.entries(event.System as Readonly<Record<string, SystemEvent["body"]>>);

@@ -3,7 +3,10 @@ import { act } from "./actions.ts";
 import { watchClosely } from "./overview.ts";
 import { clientOf } from "./session.ts";
 
-/** The other replicas need some seconds to notice a change. The page reads the state of an idle cluster too seldom to show that. */
+/**
+ * How long to poll rapidly after a fault. The other replicas take a few seconds to notice it, and the slow
+ * polling of an idle cluster would miss that.
+ */
 const WATCHED_MS = 5_000;
 
 const verbs = {
@@ -17,7 +20,7 @@ const verbs = {
 
 type Options = Parameters<ReturnType<typeof clientOf>["fault"]>[2];
 
-/** @returns whether the replica has confirmed it */
+/** Injects or removes a fault, and returns whether the replica confirmed it. */
 export async function injectFault(
   replica: string,
   action: keyof typeof verbs,

@@ -9,14 +9,18 @@ const PAGE = 500;
 
 async function lastIndex(): Promise<number> {
   const { applied_index = 0 } = overview.peek() ?? (await client.peek().overview());
-  // After an import, positions are above the log index.
+  // After an import, event positions can exceed the log index.
   const { last } = await client
     .peek()
     .events.list({ after: "latest", include: "system", consistency: "stale" });
   return Math.max(applied_index, last?.includes(".") ? Number.parseInt(last, 10) : 0);
 }
 
-/** @param system includes the events about the system */
+/**
+ * Returns up to `wanted` of the most recent events.
+ *
+ * @param system Selects system events instead of client events.
+ */
 export async function newestEvents(
   wanted: number,
   { system, signal }: { readonly system: boolean; readonly signal: AbortSignal },
@@ -44,7 +48,7 @@ export async function newestEvents(
           logLine(event as Readonly<Record<string, unknown>>, { id: ids[at], at: times[at] ?? undefined }),
         )
         .filter(({ json }) => !system || "System" in json);
-      // Only the newest are shown, and one log entry can have hundreds of events.
+      // Cap the buffer, because one log entry can contain hundreds of events and we show only the newest.
       whole &&= lines.length + read.length <= 2 * PAGE;
       lines = [...lines, ...read].slice(-2 * PAGE);
       if (events.length < PAGE) return { items: lines, whole };

@@ -1,6 +1,7 @@
 /**
- * Decides when the page asks the cluster for anything. An open page never keeps an idle cluster awake: `overview` wakes nothing,
- * and it is read seldom while the cluster is idle. A hidden page asks nothing.
+ * Polls the cluster's overview, which drives the page's other automatic requests. An open page never keeps an
+ * idle cluster awake: the overview request doesn't wake it, and on Cloudflare we poll much less often while
+ * it is idle. A hidden page doesn't poll at all.
  */
 
 import { computed, effect, signal } from "@preact/signals";
@@ -27,7 +28,7 @@ const hidden = signal(document.hidden);
 /** The number of views that need a refresh every 250 ms. */
 const watchers = signal(0);
 
-/** Whether anything may be asked without a user's action. */
+/** Whether the page may send background requests. */
 export const isLive = computed(() => !hidden.value && !paused.value && !tokenRefused.value);
 export const isIdle = computed(() => overview.value?.asleep === true);
 
@@ -35,7 +36,10 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 let refreshing: Promise<void> | undefined;
 let wait_ms = AWAKE_MS;
 
-/** Doubles the time between refreshes as long as the reason for the long time stays the same. */
+/**
+ * Returns the delay before the next refresh. It backs off exponentially while requests fail or the cluster is
+ * idle.
+ */
 function nextWait(): number {
   if (watchers.peek() > 0) return WATCHED_MS;
   const failed = failure.peek();
@@ -43,7 +47,8 @@ function nextWait(): number {
     const first = failed.code === "rate-limited" ? LIMITED_MS_FIRST : FAILED_MS_FIRST;
     return Math.min(FAILED_MS_MAX, Math.max(first, wait_ms * 2)) * (0.75 + Math.random() / 2);
   }
-  // Hosts do not bill requests, and reading the overview does not wake them.
+  // Don't back off for a self-hosted cluster, where requests are free and reading the overview doesn't wake
+  // it.
   if (isIdle.peek() && isSelfHosted(overview.peek() ?? { replicas: [] })) return AWAKE_MS;
   if (isIdle.peek()) return Math.min(IDLE_MS_MAX, Math.max(IDLE_MS_FIRST, wait_ms * 2));
   return AWAKE_MS;
@@ -61,7 +66,7 @@ async function read(): Promise<void> {
   }
 }
 
-/** Reads the state of the cluster now, unless a read is under way. */
+/** Refreshes the overview now, or joins the request that is already in flight. */
 export function refresh(): Promise<void> {
   clearTimeout(timer);
   refreshing ??= read().finally(() => {
@@ -86,7 +91,7 @@ export function watchClosely(): () => void {
   };
 }
 
-/** The user has returned to the page. What it shows of an idle or unreachable cluster may be old. */
+/** Refreshes when the user returns to the page, because the data may be stale if polling has backed off. */
 function onUserActive(): void {
   const age_ms = Date.now() - (refreshedAt.peek() ?? 0);
   if (isLive.peek() && age_ms > AWAKE_MS && wait_ms > AWAKE_MS) {

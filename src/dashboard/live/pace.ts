@@ -1,5 +1,6 @@
 /**
- * Spreads the reads that no user has asked for: one request every two seconds, however many lists a view has. The lists take turns.
+ * Throttles background reads to one request every two seconds, no matter how many lists a view has. Reads run
+ * in FIFO order.
  */
 import { requestsSent } from "./session.ts";
 
@@ -7,7 +8,7 @@ const PAUSE_MS = 2_000;
 
 type Read = () => Promise<unknown>;
 
-/** The reads that wait, in the order in which they were added. */
+/** The queued reads, oldest first. */
 const due = new Set<Read>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 /** When the next read may begin. */
@@ -29,7 +30,7 @@ function schedule(): void {
   if (timer === undefined && due.size > 0) timer = setTimeout(readNext, Math.max(0, free - Date.now()));
 }
 
-/** @param read must not throw. If it waits already, it is not added again. */
+/** Queues a read, unless it is already queued. `read` must not throw. */
 export function readLater(read: Read): void {
   due.add(read);
   schedule();

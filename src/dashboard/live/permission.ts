@@ -1,4 +1,7 @@
-/** What the user may change now: that depends on the role of the token, and on whether the cluster accepts writes. */
+/**
+ * Tracks what the user is allowed to change, based on the token's role and whether the cluster is accepting
+ * writes.
+ */
 import { computed, effect, signal } from "@preact/signals";
 import type { Session } from "../../api/cluster.ts";
 import type { Client } from "../../client/index.ts";
@@ -8,7 +11,7 @@ import { client, noteError } from "./session.ts";
 
 export type Role = NonNullable<Session["role"]>;
 
-/** The session is undefined until the server has answered. */
+/** The token's role and whether fault injection is enabled. Undefined until the server responds. */
 export const session = signal<Pick<Session, "role" | "faults"> | undefined>(undefined);
 
 export function mayAct(needed: Role): boolean {
@@ -16,7 +19,7 @@ export function mayAct(needed: Role): boolean {
   return role === undefined || role === needed || role === "operator";
 }
 
-/** Why nothing can be written now. */
+/** The reason why writes are currently unavailable, or undefined if they are available. */
 export const writesRefused = computed(() => {
   const seen = overview.value;
   return seen === undefined || seen.asleep || canWrite(seen)
@@ -24,7 +27,10 @@ export const writesRefused = computed(() => {
     : "Changes aren't possible until the cluster has a leader";
 });
 
-/** Asks once for each token. Without an answer, the server alone decides what is allowed. */
+/**
+ * Fetches the session once per token. If that fails, we leave it to the server to reject actions that aren't
+ * allowed.
+ */
 export function startAskingForPermission(): void {
   const reachable = computed(() => isLive.value && overview.value !== undefined);
   let last: Client | undefined;

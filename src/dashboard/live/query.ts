@@ -1,4 +1,7 @@
-/** Reads for views. A view never has a timer of its own: it reads again when the log has moved on. */
+/**
+ * Data-fetching hooks for views. Views don't have their own timers. Instead, they refetch when the cluster's
+ * applied log index changes.
+ */
 import { effect, type ReadonlySignal, useSignal } from "@preact/signals";
 import { useEffect, useRef } from "preact/hooks";
 import type { ClientError } from "../../client/index.ts";
@@ -7,14 +10,14 @@ import { cancelRead, readLater } from "./pace.ts";
 import { noteError, token } from "./session.ts";
 
 export interface Answer<Value> {
-  /** The last answer, also while a newer one is awaited and after an error. */
+  /** The most recent result. It remains available during a refetch and after an error. */
   readonly value: Value | undefined;
   readonly error: ClientError | undefined;
-  /** The value belongs to an earlier visit of this view, or the last read has failed. */
+  /** True if the value was cached from an earlier visit to this view, or the last fetch failed. */
   readonly stale: boolean;
 }
 
-/** The last answers of this tab by token and key, so that a view that is opened again shows something at once. */
+/** Caches recent results by token and query key, so that a reopened view can render immediately. */
 const known = new Map<string, unknown>();
 const KNOWN_MAX = 50;
 
@@ -27,16 +30,19 @@ function remember(key: string, value: unknown): void {
 
 export interface Query<Value> {
   readonly answer: ReadonlySignal<Answer<Value>>;
-  /** Reads now, for example after the user has changed something. */
+  /** Refetches immediately, for example after the user has changed something. */
   readonly reload: () => Promise<void>;
-  /** Reads when it is the turn of this list. */
+  /** Queues a throttled background refetch. */
   readonly reloadInTurn: () => void;
 }
 
 /**
- * @param key names what is read: another key is another question
- * @param ask must read with `consistency: "stale"`, so that the page keeps no idle cluster awake
- * @param once whether the answer never changes, as that of a task that has ended
+ * Fetches data for a view and keeps it up to date.
+ *
+ * @param key Identifies the query. Changing it starts a new one.
+ * @param ask Fetches the data. It must use `consistency: "stale"`, so that the page doesn't keep an idle
+ *   cluster awake.
+ * @param once Returns true if a result is final and needs no refetching, such as a finished task.
  */
 export function useQuery<Value>(
   key: string,
@@ -88,7 +94,7 @@ export function useQuery<Value>(
     let reader = token.peek();
     const stop = effect(() => {
       const index = overview.value?.applied_index;
-      // Another token may not see what the one before it has read.
+      // Reset the result when the token changes, because the new token may not be allowed to see it.
       if (token.value !== reader) answer.value = initial();
       reader = token.value;
       if (!isLive.value) {
@@ -108,7 +114,10 @@ export function useQuery<Value>(
   return { answer, reload: () => calls.current.reload(), reloadInTurn: () => calls.current.reloadInTurn() };
 }
 
-/** Reads again after every refresh while `needed`, for what changes without a log entry, such as the progress of a task. */
+/**
+ * Refetches after every overview refresh while `needed` returns true. Use it for data that changes without a
+ * log entry, such as a task's progress.
+ */
 export function useEveryRefresh<Value>(
   { answer, reloadInTurn }: Query<Value>,
   needed: (value: Value) => boolean,

@@ -2,16 +2,23 @@
 import { computed, signal } from "@preact/signals";
 import { type Client, ClientError, createClient } from "../../client/index.ts";
 
-/** The scripts are at `dashboard/…`, so the API is one level above them: also under `/replicas/{id}`. */
+/**
+ * The API's base URL, which is one level above the scripts in `dashboard/`. This also holds under
+ * `/replicas/{id}`.
+ */
 export const API = new URL("..", import.meta.url).href.replace(/\/$/, "");
 
 const KEY = "troika.token";
 
 export const token = signal(sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY) ?? undefined);
-/** The API has refused a request because it had no valid token. */
+/** True if the API rejected a request because the token was missing or invalid. */
 export const tokenRefused = signal(false);
 
-/** @param remembered whether the browser keeps the token; otherwise only this tab has it */
+/**
+ * Sets or clears the token.
+ *
+ * @param remembered Persists the token across browser sessions. By default, only this tab stores it.
+ */
 export function setToken(text: string | undefined, remembered = false): void {
   sessionStorage.removeItem(KEY);
   localStorage.removeItem(KEY);
@@ -20,7 +27,7 @@ export function setToken(text: string | undefined, remembered = false): void {
   tokenRefused.value = false;
 }
 
-/** The address of the whole cluster, also if this page comes from `/replicas/{id}`. */
+/** The base URL of the whole cluster, even if this page was served from `/replicas/{id}`. */
 export const CLUSTER = API.replace(/\/replicas\/[^/]+$/, "");
 
 let sent = 0;
@@ -43,12 +50,15 @@ function clientAt(url: string): Client {
   });
 }
 
-/** Reads are not repeated: the next refresh follows anyway. Writes are, and their idempotency keys make that safe. */
+/**
+ * The page's API client. Polling reads don't need retries, because the next refresh follows anyway. Writes
+ * are retried, which their idempotency keys make safe.
+ */
 export const client = computed(() => clientAt(API));
 
 /**
- * A client of the whole cluster, or of one replica, also if this page comes from `/replicas/{id}`. The local port of a replica has no
- * routes for the others.
+ * Returns a client for the given replica or the whole cluster, even if this page was served from
+ * `/replicas/{id}`. Note that a replica's local port has no routes to the other replicas.
  */
 export function clientOf(replica?: string): Client {
   return clientAt(replica === undefined ? CLUSTER : `${CLUSTER}/replicas/${replica}`);

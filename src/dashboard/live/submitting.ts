@@ -13,7 +13,10 @@ import { notify } from "./actions.ts";
 import { overview, refresh } from "./overview.ts";
 import { client, noteError } from "./session.ts";
 
-/** The same body has the same key, so that a repeat after a failure creates no second task. */
+/**
+ * Reuses the idempotency key until the body changes, so that resubmitting after a failure can't create a
+ * duplicate task.
+ */
 function useIdempotencyKey(): (body: string) => string {
   const last = useRef({ body: "", key: "" });
   return (body) => {
@@ -42,7 +45,7 @@ export function useSubmitting(circuit: string) {
     },
     [],
   );
-  /** Opens the page of the task, unless the user has left the form. */
+  /** Submits the task and navigates to its page, unless the user has already left the form. */
   const send = async (body: JsonObject): Promise<void> => {
     if (busy.peek()) return;
     busy.value = true;

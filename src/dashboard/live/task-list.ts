@@ -1,6 +1,6 @@
 /**
- * The rows of the task list. Rows that are shown change in place. Tasks that are newer than the list are counted, and shown when
- * the user asks for them, so that they never push away what is being read.
+ * Loads the rows of the task list. Visible rows update in place. Newer tasks are only counted until the user
+ * asks to see them, so that rows don't move while they are being read.
  */
 import { useSignal } from "@preact/signals";
 import type { List, TaskView } from "../../api/tasks.ts";
@@ -11,7 +11,7 @@ import { client } from "./session.ts";
 
 const PAGE = 100;
 const ROWS_MAX = 500;
-/** One search sends at most this many requests. Each examines about a thousand ended tasks. */
+/** The maximum number of requests per search. Each one scans about a thousand finished tasks. */
 const REQUESTS_MAX = 5;
 
 export interface TaskRows extends List<TaskView> {
@@ -21,9 +21,9 @@ export interface TaskRows extends List<TaskView> {
 
 export interface TaskList {
   readonly answer: Answer<TaskRows>;
-  /** The list does not begin with the newest task. */
+  /** True if the user has paged past the newest tasks. */
   readonly isOlder: boolean;
-  /** This is undefined at the end of the list. */
+  /** The action that loads more tasks, or undefined at the end of the list. */
   readonly more: { readonly title: string; readonly run: () => Promise<void> } | undefined;
   readonly showNewest: () => Promise<void>;
   readonly reload: () => Promise<void>;
@@ -32,7 +32,8 @@ export interface TaskList {
 async function search(filter: TaskFilter, wanted: number, requests: number): Promise<List<TaskView>> {
   const items: TaskView[] = [];
   let { cursor } = filter;
-  // The first search for a name goes on until it has found a task, or has seen all.
+  // A user-initiated search by name ignores the request limit until it finds a match or has scanned every
+  // task.
   const persists = filter.name !== undefined && requests === REQUESTS_MAX;
   for (let request = 0; request < requests || (persists && items.length === 0); request++) {
     const limit = wanted - items.length;
@@ -44,20 +45,23 @@ async function search(filter: TaskFilter, wanted: number, requests: number): Pro
   return { items, ...(cursor && { next_cursor: cursor }) };
 }
 
-/** The earlier one of `time` + 1 ms and the bound that the user has set. */
+/** Returns a `created_before` bound that just includes `time`, or the user's own bound if that is earlier. */
 function notAfter(time: string, { created_before }: Filter): string {
   const bound = Date.parse(time) + 1;
   const given = created_before === undefined ? bound : Date.parse(created_before);
   return new Date(Math.min(bound, given)).toISOString();
 }
 
-/** The filter must not change, so callers make a new component for another filter. */
+/**
+ * Loads and paginates the tasks that match `filter`. The filter must stay constant, so remount the component
+ * to change it.
+ */
 export function useTaskList(filter: Filter): TaskList {
   const wanted = useSignal(PAGE);
   const start = useSignal<string | undefined>(undefined);
   /** When the newest task of the list was created. */
   const newest = useSignal<string | undefined>(undefined);
-  /** The next read is what the user waits for, and not a repeat. */
+  /** True if the next read was requested by the user, rather than being a background refresh. */
   const asked = useSignal(true);
 
   const read = async (signal: AbortSignal): Promise<TaskRows> => {

@@ -1,4 +1,4 @@
-/** The verdict about the cluster, from the last overview that the page has received. */
+/** The cluster's health summary, computed from the latest overview. */
 import { computed, effect, signal } from "@preact/signals";
 import { canWrite, verdictOf } from "../model/verdict.ts";
 import { failure, overview, refreshedAt } from "./overview.ts";

@@ -1,7 +1,7 @@
 /** Starts the Web Worker that verifies proofs. */
 import type { CheckedProof, ProofCheck } from "../verify.ts";
 
-/** TypeScript does not know this interface yet, and not every browser has it. */
+/** The Trusted Types API, which TypeScript doesn't declare yet and not every browser supports. */
 interface TrustedTypes {
   createPolicy(
     name: string,
@@ -11,7 +11,10 @@ interface TrustedTypes {
 
 const ADDRESS = new URL("./verify.js", import.meta.url).href;
 const { trustedTypes } = globalThis as { readonly trustedTypes?: TrustedTypes };
-/** The only policy that the server's headers allow. It accepts no address but this one. */
+/**
+ * The only Trusted Types policy that our Content Security Policy allows. It always returns the verifier's
+ * URL.
+ */
 const policy = trustedTypes?.createPolicy("troika", { createScriptURL: () => ADDRESS });
 
 interface Verifier {

@@ -1,9 +1,9 @@
-/** Wakes an idle cluster, and tells how long that took. */
+/** Wakes an idle cluster and reports how long that took. */
 import { duration } from "../model/format.ts";
 import { act } from "./actions.ts";
 import { clientOf } from "./session.ts";
 
-/** Only a read that needs the leader wakes the cluster. */
+/** Wakes the cluster with a linearizable read. A stale read wouldn't, because it doesn't need the leader. */
 export async function wake(): Promise<void> {
   const started = performance.now();
   await act(

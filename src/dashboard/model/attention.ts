@@ -1,4 +1,4 @@
-/** Failed tasks by reason, for the overview. */
+/** Groups failed tasks by cause, for the overview. */
 import { headline } from "../../api/headline.ts";
 import type { TaskView } from "../../api/tasks.ts";
 import { endingOf } from "./tasks/timeline.ts";
@@ -6,15 +6,18 @@ import { endingOf } from "./tasks/timeline.ts";
 type Failed = Pick<TaskView, "name" | "error" | "worker_id" | "circuit" | "completed_at">;
 
 export interface FailureGroup {
-  /** Continues a sentence that begins with the name of the worker. Undefined if the cluster itself has failed the tasks. */
+  /**
+   * The text that follows the worker's name, such as "took too long". Undefined if the cluster itself failed
+   * the tasks.
+   */
   readonly reason: string | undefined;
-  /** The prover, if the task names one. */
+  /** The worker on which the tasks failed, if any. */
   readonly worker_id: string | undefined;
   readonly circuit: string;
   readonly count: number;
   /** The names of the first few tasks that have one. */
   readonly names: readonly string[];
-  /** When the newest one failed. */
+  /** When the group's most recent failure occurred. */
   readonly last: string | undefined;
   /** The prover's message about the failure, in one line. */
   readonly message: string | undefined;
@@ -22,7 +25,10 @@ export interface FailureGroup {
   readonly alike: boolean;
 }
 
-/** An error is a code, a colon and a sentence. Provers have codes of their own. */
+/**
+ * Describes a failure based on its error, which has the form `code: message`. Provers can define their own
+ * codes.
+ */
 function reasonOf({ error }: Failed): string | undefined {
   if (error === undefined) return "gave no reason";
   const [code = ""] = error.split(":");
@@ -40,7 +46,10 @@ function messageOf({ error = "" }: Failed): string | undefined {
   return headline(error.slice(error.indexOf(":") + 1)) || undefined;
 }
 
-/** Groups the tasks by their reasons, with the largest group first, but causes before the tasks that failed with them. */
+/**
+ * Groups tasks by failure reason, worker and circuit. The largest group comes first, except that tasks that
+ * failed only because of an ancestor come last.
+ */
 export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[] {
   const groups = new Map<string, FailureGroup>();
   for (const task of tasks) {
@@ -58,12 +67,12 @@ export function failureGroups(tasks: readonly Failed[]): readonly FailureGroup[]
   return [...groups.values()].sort((one, other) => follows(one) - follows(other) || other.count - one.count);
 }
 
-/** Continues "3 tasks failed". */
+/** Formats the task names as a suffix for a heading such as "3 tasks failed". */
 export function namesOf({ names, count }: FailureGroup): string {
   return names.length === 0 ? "" : `: ${names.join(", ")}${count > names.length ? ", …" : ""}`;
 }
 
-/** Shows a message as that of the whole group only if all its tasks have it. */
+/** Describes a group's failure. If its tasks have different messages, one is shown as an example. */
 export function detailOf({ worker_id, reason, message, alike }: FailureGroup): string {
   if (reason === undefined) return message ?? "";
   const what = `${worker_id ?? "A worker"} ${reason}`;

@@ -1,4 +1,4 @@
-/** The rows of the list of circuits: their definitions, joined with the numbers of the overview. */
+/** Builds the rows of the circuit list by joining each definition with its statistics from the overview. */
 import type { CircuitView } from "../../api/circuits.ts";
 import type { CircuitOverview, Overview } from "../../api/overview.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
@@ -9,7 +9,10 @@ export interface CircuitRow {
   readonly paused: boolean;
   readonly retired: boolean;
   readonly warnings: readonly string[];
-  /** This is undefined if the overview leaves the circuit out, as it does for a tenant or when there are very many circuits. */
+  /**
+   * The circuit's statistics. Undefined if the overview omits them, as it does for tenants and when there are
+   * too many circuits.
+   */
   readonly load: CircuitOverview | undefined;
 }
 
@@ -37,7 +40,7 @@ export function circuitRows(
     return {
       name,
       kind: setup?.startsWith("dev") ? `${system}, keys for development only` : system,
-      // The overview is read more often than the definitions.
+      // Prefer the overview, which is refreshed more often than the definitions.
       paused: (load ?? circuit).paused === true,
       retired: own?.retired === true,
       warnings: own?.warnings ?? [],

@@ -1,11 +1,13 @@
-/** The command that sends the same request from a shell. The token stays out of it. */
+/**
+ * Formats a request as a curl command. It refers to `$TROIKA_TOKEN` instead of including the actual token.
+ */
 import { writeExactJson } from "../../proofs/exact-numbers.ts";
 
 export interface ShownRequest {
   readonly method?: "GET" | "POST" | "PUT";
   readonly url: string;
   readonly body?: unknown;
-  /** The server needs a token. */
+  /** Whether the server requires a token. */
   readonly token: boolean;
 }
 

@@ -1,19 +1,22 @@
-/** What was observed after the leader was stopped, or handed its leadership over. Times are in ms after the click. */
+/**
+ * The results of a failover drill, which stops the leader or transfers leadership. Times are in milliseconds
+ * since the drill started.
+ */
 import { duration, plural } from "./format.ts";
 
 export interface Drill {
   readonly kind: "stop" | "transfer";
-  /** The replica that led before. */
+  /** The leader before the drill. */
   readonly leader: string;
   readonly next?: { readonly leader: string; readonly term: number; readonly at_ms: number };
-  /** A write could be committed at `at_ms`, and not yet at `at_ms - resolution_ms`. */
+  /** When writes resumed. It happened between `at_ms - resolution_ms` and `at_ms`. */
   readonly writable?: { readonly at_ms: number; readonly resolution_ms: number };
-  /** Tasks that workers had at that time. */
+  /** The tasks that were leased when the drill started. */
   readonly proving: ReadonlySet<string>;
   /** The tasks of `proving` whose proofs the new leader has accepted. */
   readonly accepted: ReadonlySet<string>;
   readonly failure?: string;
-  /** The stopped replica was started again from this page. */
+  /** Set once the stopped replica has been restarted from this page. */
   readonly restarted?: true;
 }
 
@@ -40,7 +43,7 @@ export function drillSteps({ kind, leader, next, writable }: Drill): readonly Dr
   return steps.sort((one, other) => one.at_ms - other.at_ms);
 }
 
-/** Returns undefined if nothing was being proved. */
+/** Summarizes what happened to the in-progress proofs, or returns undefined if there were none. */
 export function provingSentence({ proving, accepted }: Drill): string | undefined {
   if (proving.size === 0) return undefined;
   const arrived = [...proving].filter((task_id) => accepted.has(task_id)).length;

@@ -1,4 +1,4 @@
-/** What the user has entered into a form, and the JSON that is sent. */
+/** Holds a form's state (the "draft"), and converts it to a JSON request body. */
 import { parseExactJson } from "../../api/json-file.ts";
 import type { FieldError } from "../../api/problem.ts";
 import {
@@ -39,7 +39,7 @@ export interface ObjectDraft {
 
 export type Draft = InputDraft | ListDraft | ObjectDraft;
 
-/** The form of a field, filled with a value. Without one, it is empty. */
+/** Creates the form state for a field, prefilled with `value` or the field's default, if any. */
 export function draftOf(field: Field, value: Json | undefined = field.initial): Draft {
   switch (field.kind) {
     case "list": {
@@ -82,7 +82,7 @@ export function withEntry(draft: ObjectDraft, entry: Entry): ObjectDraft {
   return { ...draft, entries: draft.entries.map((one) => (one.name === entry.name ? entry : one)) };
 }
 
-/** Gives an entry another name, and keeps its value. */
+/** Renames an entry, keeping its value. */
 export function renamed(record: RecordField, { draft }: Entry, name: string): Entry {
   const entry = entryOf(record, name);
   const isInput = draft.kind === "input" && entry.draft.kind === "input";
@@ -99,7 +99,10 @@ function textOf({ kind }: InputField, value: Json | undefined): string {
 export interface Reading {
   /** The value is undefined if the field is left out. */
   readonly value: Json | undefined;
-  /** Errors are reported only for texts that cannot be sent. The server checks everything else, and its sentences are better. */
+  /**
+   * Errors for input that can't be converted to JSON. All other validation is left to the server, which has
+   * better messages.
+   */
   readonly errors: readonly FieldError[];
 }
 
@@ -120,13 +123,17 @@ export function pointerTo(parent: string, name: string | number): string {
   return `${parent}/${String(name).replaceAll("~", "~0").replaceAll("/", "~1")}`;
 }
 
-/** @param masked replaces secret values by `…` */
+/**
+ * Converts a draft to JSON and collects any errors.
+ *
+ * @param masked Replaces secret values with `…`.
+ */
 export function read(draft: Draft, masked = false, at: Position = BODY): Reading {
   if (!at.required && !isFilled(draft)) return { value: undefined, errors: halfFilled(draft, at) };
   if (draft.kind === "input" && masked && draft.field.secret) return { value: HIDDEN, errors: [] };
   if (draft.kind === "input") return readInput(draft.field, draft.text, at);
   if (draft.kind === "list") {
-    // Empty items at the end are dropped. Those before other items stay, so that errors name the right item.
+    // Drop only trailing empty items, so that the indexes in errors still match the form's rows.
     const length = Math.max(draft.field.min, draft.items.findLastIndex(isFilled) + 1);
     const items = draft.items.slice(0, length).map((item, i) => read(item, masked, below(at, i, true)));
     return { value: items.map(({ value = "" }) => value), errors: items.flatMap(({ errors }) => errors) };
@@ -151,7 +158,10 @@ export function read(draft: Draft, masked = false, at: Position = BODY): Reading
   };
 }
 
-/** To leave out a row with only a name or only a value would submit another task than the user means. */
+/**
+ * Reports rows that have only a name or only a value. Silently dropping them would submit a different task
+ * than the user intended.
+ */
 function halfFilled(draft: Draft, at: Position): readonly FieldError[] {
   if (draft.kind !== "object" || draft.field.kind !== "record") return [];
   const offered = ["", ...draft.field.names];
@@ -191,7 +201,7 @@ const EXPECTED: Readonly<Record<InputField["kind"], string>> = {
   json: "JSON",
 };
 
-/** Returns undefined if the text is no value of the field's kind. */
+/** Parses text according to the field's kind, and returns undefined if it is invalid. */
 function parse({ kind }: InputField, text: string): Json | undefined {
   switch (kind) {
     case "text":
@@ -216,12 +226,12 @@ function parse({ kind }: InputField, text: string): Json | undefined {
 
 const STRING_OR_NUMBER = /"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g;
 
-/** Replaces the numbers of a JSON text, but not those in strings. */
+/** Applies `replace` to every number literal in a JSON document, skipping the contents of strings. */
 function withNumbers(text: string, replace: (digits: string) => string): string {
   return text.replace(STRING_OR_NUMBER, (found) => (found.startsWith('"') ? found : replace(found)));
 }
 
-/** Whether a JSON number keeps all digits of the text. */
+/** Returns whether the text is a finite number, excluding integers too large to represent exactly. */
 function isExact(digits: string): boolean {
   const value = Number(digits);
   return digits !== "" && Number.isFinite(value) && (!/^-?\d+$/.test(digits) || Number.isSafeInteger(value));
@@ -242,7 +252,10 @@ function periodOf(text: string): number | undefined {
   return digits === undefined ? undefined : Math.round(Number(digits) * (UNITS[unit] ?? 1));
 }
 
-/** The items of a pasted list: a list in JSON, or texts between spaces, commas or line breaks. */
+/**
+ * Splits pasted text into list items. Accepts a JSON array, or values separated by whitespace, commas or
+ * semicolons.
+ */
 export function splitList(text: string): readonly string[] {
   const parsed = text.trim().startsWith("[")
     ? parseJson(withNumbers(text, (digits) => `"${digits}"`))
@@ -257,9 +270,9 @@ export function isWithin(pointer: string, outer: string): boolean {
 }
 
 /**
- * The errors that are shown at a field: those of the field itself, and those inside it that belong to none of its parts.
+ * Returns the errors to display next to a field: its own, plus any nested errors that no child displays.
  *
- * @param parts pointers of the fields inside it that show their own errors
+ * @param parts JSON pointers of the child fields that display their own errors.
  */
 export function errorsAt(
   errors: readonly FieldError[],

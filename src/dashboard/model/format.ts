@@ -1,4 +1,7 @@
-/** Numbers and times as the page shows them. Clocks and dates have the form of the reader's locale, numbers that of the English text. */
+/**
+ * Formats numbers and times for display. Dates and times use the reader's locale, while numbers use English
+ * formatting to match the surrounding text.
+ */
 
 const number = new Intl.NumberFormat("en");
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
@@ -7,7 +10,7 @@ export function count(value: number): string {
   return number.format(value);
 }
 
-/** Writes a number like `12.3K`, where a long one has no room. */
+/** Formats a number compactly for tight spaces, such as `12.3K`. */
 export function shortCount(value: number): string {
   return value < 10_000 ? count(value) : compact.format(value);
 }
@@ -16,7 +19,7 @@ export function plural(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`;
 }
 
-/** `38 ms`, `1.24 s`, `12 min`, `3 h`, `4 days` */
+/** Formats a duration, such as `38 ms`, `1.24 s`, `12 min` or `4 days`. */
 export function duration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   const seconds = ms / 1_000;
@@ -33,7 +36,10 @@ export function duration(ms: number): string {
   return `${Math.floor(hours / 24)} days`;
 }
 
-/** Writes a duration like `12 s`, `3 min`, `2 h` or `4 days`. It is rough, because it grows while it is shown. */
+/**
+ * Formats a duration coarsely, such as `12 s`, `3 min` or `4 days`. Use it for durations that keep growing on
+ * screen.
+ */
 export function roughDuration(ms: number): string {
   const seconds = ms / 1_000;
   if (seconds < 60) return `${Math.floor(seconds)} s`;
@@ -42,14 +48,16 @@ export function roughDuration(ms: number): string {
   return `${Math.floor(seconds / 86_400)} days`;
 }
 
-/** `now`, `12 s ago`, `3 min ago`, `2 h ago`, `Dec 4` */
+/**
+ * Formats a relative time, such as `now` or `3 min ago`. After a day, it switches to a date such as `Dec 4`.
+ */
 export function age(time: number, now: number): string {
   const ms = now - time;
   if (ms < 5_000) return "now";
   return ms < 86_400_000 ? `${roughDuration(ms)} ago` : shortDay(time);
 }
 
-/** Writes how long something has been running, like `just started`, `for 12 s` or `for 3 min`. */
+/** Formats how long something has been running, such as `just started` or `for 3 min`. */
 export function runningTime(start: number, now: number): string {
   const ms = now - start;
   return ms < 5_000 ? "just started" : `for ${roughDuration(ms)}`;
@@ -60,20 +68,20 @@ function formatter(options: Intl.DateTimeFormatOptions): (time: number) => strin
   return (time) => format.format(time);
 }
 
-/** `Dec 4` */
+/** Formats a date like `Dec 4`. */
 export const shortDay = formatter({ day: "numeric", month: "short" });
-/** `Dec 4, 2026` */
+/** Formats a date like `Dec 4, 2026`. */
 export const day = formatter({ dateStyle: "medium" });
-/** `8:04 PM` or `20:04` */
+/** Formats a time like `8:04 PM` or `20:04`. */
 export const shortClock = formatter({ timeStyle: "short" });
-/** Writes the time of day with seconds. */
+/** Formats the time of day, including seconds. */
 export const clock = formatter({ timeStyle: "medium" });
-/** `Dec 4, 2026, 8:04 PM` */
+/** Formats a timestamp like `Dec 4, 2026, 8:04 PM`. */
 export const dayAndClock = formatter({ dateStyle: "medium", timeStyle: "short" });
-/** Writes the date and the time of day with seconds. */
+/** Formats the date and time, including seconds. */
 export const exactTime = formatter({ dateStyle: "medium", timeStyle: "medium" });
 
-/** The clock, and the day if it is not that of `now`. */
+/** Formats the time of day, adding the date if it isn't today. */
 export function moment(time: number, now: number, seconds = false): string {
   const shown = seconds ? clock(time) : shortClock(time);
   const isToday = new Date(time).toDateString() === new Date(now).toDateString();
@@ -87,7 +95,7 @@ export function bytes(value: number): string {
   return `${(value / 1_000_000_000).toFixed(2)} GB`;
 }
 
-/** The first and the last characters of an id or a hash. */
+/** Abbreviates an ID or hash by replacing its middle with an ellipsis. */
 export function shortened(text: string): string {
   return text.length <= 14 ? text : `${text.slice(0, 8)}…${text.slice(-4)}`;
 }

@@ -1,4 +1,4 @@
-/** The history of the cluster's work, as the plots and their tables need it. */
+/** Aggregates the cluster's task history for the charts and their tables. */
 import type { CircuitHistory, History } from "../../api/history.ts";
 import { DAY, HOUR, MINUTE, roundDuration } from "./plot.ts";
 
@@ -6,9 +6,9 @@ interface Range {
   readonly title: string;
   readonly step: History["step"];
   readonly seconds: number;
-  /** Length of a bar of the plots. */
+  /** The number of seconds that each bar of a chart covers. */
   readonly bar: number;
-  /** Length of a row of the table. */
+  /** The number of seconds that each table row covers. */
   readonly row: number;
 }
 
@@ -21,7 +21,7 @@ export type RangeName = keyof typeof ranges;
 
 type Column = readonly number[];
 
-/** Work of one circuit or of several. A column without tasks is empty. */
+/** The time series for one or more circuits. A series with no tasks is an empty array. */
 export type Work = Pick<CircuitHistory, "completed" | "failed" | "waiting" | "proving">;
 
 export function sum(column: Column): number {
@@ -33,7 +33,7 @@ function added(columns: readonly Column[]): number[] {
   return Array.from({ length }, (_, at) => sum(columns.map((column) => column[at] ?? 0)));
 }
 
-/** The work of all circuits together. */
+/** Sums the time series of several circuits. */
 export function together(circuits: readonly Work[], bounds: Column): Work {
   const times = (of: "waiting" | "proving") =>
     [...bounds, Number.POSITIVE_INFINITY].map((_, at) => added(circuits.map((one) => one[of][at] ?? [])));
@@ -45,7 +45,7 @@ export function together(circuits: readonly Work[], bounds: Column): Work {
   };
 }
 
-/** Returns the history in longer steps. */
+/** Downsamples the history into steps of `seconds`. */
 export function inSteps(history: History, seconds: number): History {
   const starts = history.times.map((time) => Math.floor(time / seconds) * seconds);
   const times = [...new Set(starts)];
@@ -72,10 +72,10 @@ export function inSteps(history: History, seconds: number): History {
 }
 
 /**
- * The time within which this share of the tasks was done. The history has only the numbers of tasks up to each bound, so the answer is a
- * bound: some of the tasks may have been faster, and none was slower.
+ * Estimates a quantile from a duration histogram. The result is the upper bound of the bucket that contains
+ * the quantile, so the true value may be lower.
  *
- * @returns ms; infinite above the last bound; undefined without tasks
+ * @returns Milliseconds, Infinity for the overflow bucket, or undefined if there are no tasks.
  */
 export function quantile(counts: Column, bounds: Column, share: number): number | undefined {
   const wanted = share * sum(counts);
@@ -88,13 +88,13 @@ export function quantile(counts: Column, bounds: Column, share: number): number 
   return bounds[at] ?? Number.POSITIVE_INFINITY;
 }
 
-/** A quantile as text: `2.5 s`, or `over 1 h` above the last bound. */
+/** Formats a quantile, such as `2.5 s`, or `over 1 h` for the overflow bucket. */
 export function boundWords(ms: number, bounds: Column): string {
   const last = bounds.at(-1) ?? 0;
   return ms > last ? `over ${roundDuration(last)}` : roundDuration(ms);
 }
 
-/** The quantile in every step; null without tasks. */
+/** Returns the quantile for each time step, or null for steps with no tasks. */
 export function quantiles(durations: readonly Column[], bounds: Column, share: number): (number | null)[] {
   const length = Math.max(0, ...durations.map((column) => column.length));
   return Array.from({ length }, (_, at) => {
@@ -103,7 +103,7 @@ export function quantiles(durations: readonly Column[], bounds: Column, share: n
   });
 }
 
-/** The quantile over all steps. */
+/** Returns the quantile across the entire time range. */
 export function overall(durations: readonly Column[], bounds: Column, share: number): number | undefined {
   return quantile(durations.map(sum), bounds, share);
 }

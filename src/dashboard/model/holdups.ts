@@ -1,15 +1,21 @@
-/** What keeps tasks from being proved, for the headline and for the list of what needs attention. */
+/** Finds what is preventing tasks from being proved, for the overview's headline and its list of issues. */
 import type { CircuitOverview, Overview } from "../../api/overview.ts";
 
 export interface Holdup {
-  /** `no-worker`: none supports the circuit. `unmatched`: none has what the tasks require. `repair`: all seem broken. */
+  /**
+   * `no-worker` means that no worker supports the circuit, `unmatched` that none meets the tasks'
+   * requirements, and `repair` that all of them appear to be broken.
+   */
   readonly kind: "no-worker" | "unmatched" | "repair";
   readonly circuit: string;
   readonly tasks: number;
   readonly repair?: CircuitOverview["repair"];
 }
 
-/** The one that holds up the most tasks comes first. Scheduled tasks and paused circuits need no worker yet. */
+/**
+ * Returns the blockers, starting with the one that affects the most tasks. Scheduled tasks and paused
+ * circuits aren't blocked, because they don't need a worker yet.
+ */
 export function holdupsOf({ circuits = {}, tasks: counts }: Overview): readonly Holdup[] {
   const are_due = counts?.pending !== 0;
   return Object.entries(circuits)

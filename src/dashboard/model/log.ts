@@ -1,13 +1,15 @@
-/** What happened in the cluster, in sentences. */
+/** Turns cluster events into readable log lines. */
 import { statusesIn, type TaskStatus } from "../../state-machine/task-status.ts";
 import { shortened } from "./format.ts";
 import { endingOf } from "./tasks/timeline.ts";
 
-/** A word that leads to the page of a task or a worker. */
+/** A segment of a log line: either plain text, or a link to a task or worker. */
 export type Word = string | { readonly task: string } | { readonly prover: string };
 
 export interface LogLine {
-  /** The line's place in the log. It is undefined for what a replica observed itself, which is in no log. */
+  /**
+   * The event's position in the log. Undefined for a replica's local observations, which aren't replicated.
+   */
   readonly id: string | undefined;
   readonly at: string | undefined;
   /** `task.completed`, or the kind of an event that a client has written. */
@@ -34,7 +36,10 @@ export function subjectOf(name: string): Subject {
 type Body = Readonly<Record<string, unknown>>;
 type Sentence = (body: Body) => readonly Word[];
 
-/** Why the last attempt ended. Events of older rules do not say. */
+/**
+ * Explains why the last attempt ended. Events from older state machine versions don't include this
+ * information.
+ */
 function because({ last_worker_id, last_outcome, error_code }: Body): readonly Word[] {
   if (last_worker_id === undefined) return [];
   const how =
@@ -55,7 +60,7 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
     { task: `${task_id}` },
     attempt === 1 ? "" : `, attempt ${attempt}`,
   ],
-  // This event also comes when a worker that was lost resumes its attempt.
+  // This event is also emitted when a lost worker comes back and resumes its attempt.
   "task.in_progress": ({ task_id, worker_id }) => [
     { prover: `${worker_id}` },
     " is proving ",
@@ -100,7 +105,7 @@ const sentences: Readonly<Record<`task.${TaskStatus}`, Sentence> & Record<string
   ],
 };
 
-/** An event that changes the state of a task, a worker or a replica is marked like that state. Other events have no mark. */
+/** Maps events to the status whose icon appears next to them. Events that aren't listed have no icon. */
 const states: Readonly<Record<string, string>> = {
   ...Object.fromEntries(statusesIn("ended").map((status) => [`task.${status}`, status])),
   "circuit.paused": "paused",
@@ -113,12 +118,17 @@ const states: Readonly<Record<string, string>> = {
   "partition.detected": "suspect",
 };
 
-/** The state after an event, as the page marks states. */
+/** Returns the status to display next to an event, if any. */
 export function stateAfter(name: string): string | undefined {
   return states[name];
 }
 
-/** @param event as the API returns it: `{System: {name: body}}`, `{Critical: {Kind: body}}` or `{Ephemeral: …}` */
+/**
+ * Converts an event to a log line.
+ *
+ * @param event The event in the API's format: `{System: {name: body}}`, `{Critical: {Kind: body}}` or
+ *   `{Ephemeral: …}`.
+ */
 export function logLine(
   event: Readonly<Record<string, unknown>>,
   { id, at }: Partial<Pick<LogLine, "id" | "at">> = {},
@@ -136,7 +146,10 @@ export function logLine(
   };
 }
 
-/** Drops the observed elections that the log has recorded since, because both lines have the same words. */
+/**
+ * Filters out locally observed elections that have since been recorded in the log, so that they don't appear
+ * twice.
+ */
 export function notRecorded<Line extends LogLine>(
   observed: readonly Line[],
   recorded: readonly LogLine[],
@@ -149,7 +162,7 @@ export function notRecorded<Line extends LogLine>(
   );
 }
 
-/** The `after` of a request whose answer begins with the event `id`. */
+/** Returns the `after` cursor that makes a listing start at the event `id`. */
 export function positionBefore(id: string): string {
   const [index = 0, nth] = id.split(".").map(Number);
   if (nth === undefined) return String(index - 1);
@@ -163,7 +176,7 @@ interface Part<Item> {
   readonly whole: boolean;
 }
 
-/** The newest items of a list that the API returns from the oldest on. */
+/** The most recent items of a list that the API only returns oldest first. */
 export interface Newest<Item> {
   /** The items, with the newest first. */
   readonly items: readonly Item[];
@@ -171,10 +184,10 @@ export interface Newest<Item> {
 }
 
 /**
- * Reads longer and longer ends of the log until they have enough items.
+ * Finds the most recent items by reading progressively longer tails of the log until there are enough.
  *
- * @param last_index of the log
- * @param readAfter reads all items after a log index
+ * @param last_index The log's last index.
+ * @param readAfter Reads all items after a log index.
  */
 export async function newest<Item>(
   wanted: number,

@@ -1,9 +1,9 @@
-/** The commands that add a replica to this cluster, give it a vote, and remove one. */
+/** Builds the CLI commands for adding, promoting and removing a replica. */
 import type { ReplicaOverview } from "../../api/overview.ts";
 import { quoted } from "./curl.ts";
 import { isSelfHosted } from "./verdict.ts";
 
-/** @param cluster the address at which this page reaches the cluster */
+/** Returns example commands for the cluster at the URL `cluster`. */
 export function memberCommands(
   cluster: string,
   replicas: readonly ReplicaOverview[],

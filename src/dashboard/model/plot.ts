@@ -1,8 +1,11 @@
-/** Shapes and labels of plots. A step of time is one unit wide, and the whole height is 100. */
+/**
+ * Computes SVG paths and axis labels for charts. Each time step is one unit wide, and a chart is 100 units
+ * tall.
+ */
 const HEIGHT = 100;
 const GAP = 0.1;
 
-/** The end of a scale for numbers: a round number whose half is round as well. */
+/** Picks the maximum of a numeric axis, so that both it and the midpoint are round numbers. */
 export function scaleEnd(max: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(max, 2)));
   const factor = [1, 2, 4, 6, 8].find((one) => one * power >= max && (one > 1 || power > 1)) ?? 10;
@@ -13,21 +16,21 @@ const SECOND_MS = 1_000;
 const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
-/** The end of a scale for durations: it and its half are whole seconds, minutes or hours. */
+/** Picks the maximum of a duration axis, so that both it and the midpoint are round durations. */
 export function durationScaleEnd(max_ms: number): number {
   if (max_ms <= 10 * SECOND_MS) return scaleEnd(max_ms);
   const ends = [20 * SECOND_MS, MINUTE_MS, ...[2, 4, 10, 20, 60].map((minutes) => minutes * MINUTE_MS)];
   return ends.find((end) => end >= max_ms) ?? HOUR_MS * scaleEnd(max_ms / HOUR_MS);
 }
 
-/** `2.5 s`, `15 min`: a round duration, without a smaller unit. */
+/** Formats a round duration in a single unit, such as `2.5 s` or `15 min`. */
 export function roundDuration(ms: number): string {
   if (ms < SECOND_MS) return `${ms} ms`;
   if (ms < MINUTE_MS) return `${ms / SECOND_MS} s`;
   return ms < HOUR_MS ? `${ms / MINUTE_MS} min` : `${ms / HOUR_MS} h`;
 }
 
-/** Bars that stand on those of `below`. */
+/** Returns the SVG path for bars stacked on top of the values in `below`. */
 export function barsPath(values: readonly (number | null)[], below: readonly number[], end: number): string {
   return values
     .map((value, at) => {
@@ -42,7 +45,7 @@ function middle(at: number, value: number, end: number): string {
   return `${at + 0.5} ${HEIGHT * (1 - value / end)}`;
 }
 
-/** A line through the middle of the steps, with gaps where there is no value. */
+/** Returns the SVG path for a line through the center of each time step, with gaps for missing values. */
 export function linePath(values: readonly (number | null)[], end: number): string {
   return values
     .map((value, at) =>
@@ -51,7 +54,7 @@ export function linePath(values: readonly (number | null)[], end: number): strin
     .join("");
 }
 
-/** Dots for values without neighbours, which a line does not show. */
+/** Returns the SVG path for isolated data points, which would be invisible in a line. */
 export function dotsPath(values: readonly (number | null)[], end: number): string {
   const isAlone = (at: number) => (values[at - 1] ?? null) === null && (values[at + 1] ?? null) === null;
   return values
@@ -66,14 +69,18 @@ const DISTANCES = [5 * MINUTE, 10 * MINUTE, 15 * MINUTE, 30 * MINUTE, HOUR, 3 * 
 const LABELS_MAX = 7;
 
 export interface TimeLabel {
-  /** Number of the step. */
+  /** The index of the time step. */
   readonly at: number;
   readonly time: number;
-  /** The labels are days. */
+  /** Whether to show a date instead of a time of day. */
   readonly isDay: boolean;
 }
 
-/** @param offset of the time zone, in seconds: days begin at local midnight */
+/**
+ * Picks evenly spaced labels for the time axis.
+ *
+ * @param offset The time zone's offset in seconds, so that days start at local midnight.
+ */
 export function timeLabels(times: readonly number[], offset: number): readonly TimeLabel[] {
   const [first = 0] = times;
   const seconds = (times.at(-1) ?? first) - first;

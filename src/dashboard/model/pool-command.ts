@@ -3,11 +3,14 @@ import type { ReplicaOverview } from "../../api/overview.ts";
 
 export interface PoolCommand {
   readonly text: string;
-  /** The hosts have certificates from the cluster's own authority, which other machines do not know. */
+  /**
+   * True if the hosts' certificates come from the cluster's own CA, which other machines don't trust by
+   * default.
+   */
   readonly ownAuthority: boolean;
 }
 
-/** @param cluster the address at which this page reaches the cluster */
+/** Builds the pool command for the cluster at the URL `cluster`. */
 export function poolCommand(
   cluster: string,
   replicas: readonly ReplicaOverview[],
@@ -18,7 +21,8 @@ export function poolCommand(
     "role" in replica && replica.certificate_expires !== undefined ? (replica.address ?? []) : [],
   );
   const ownAuthority = page.protocol === "https:" && hosts.length > 0;
-  // Replicas know only the addresses between the hosts. All hosts have the same port for clients.
+  // Replicas report only their peer addresses. All hosts use the same client port, so substitute this page's
+  // port.
   const urls = hosts.map((address) => {
     const url = new URL(address);
     url.port = page.port;

@@ -1,4 +1,4 @@
-/** One replica in the words of the page. */
+/** Derives a replica's display status from the overview. */
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { duration } from "./format.ts";
 import { leaderOf } from "./verdict.ts";
@@ -9,7 +9,10 @@ export function hasAnswered(replica: ReplicaOverview): replica is AnsweringRepli
   return "role" in replica;
 }
 
-/** The state that decides the colour and the word of a replica. Without a leader, an idle replica has no role. */
+/**
+ * Returns the status that determines a replica's color and label. We don't show an idle replica's role unless
+ * the cluster has a leader.
+ */
 export function replicaState(replica: ReplicaOverview, all: Overview): string {
   if (hasAnswered(replica)) {
     if (!replica.asleep || leaderOf(all) !== undefined) return replica.role;
@@ -18,7 +21,7 @@ export function replicaState(replica: ReplicaOverview, all: Overview): string {
   return replica.problem === "replica-stopped" ? "stopped" : "unreachable";
 }
 
-/** Log entries that this replica has not yet received from the leader stored. Undefined without a leader. */
+/** Returns how many log entries this replica is behind the leader, or undefined if there is no leader. */
 export function lagOf(replica: AnsweringReplica, all: Overview): number | undefined {
   const leader = leaderOf(all);
   const first = all.replicas.find(({ node_id }) => node_id === leader);
@@ -26,7 +29,7 @@ export function lagOf(replica: AnsweringReplica, all: Overview): number | undefi
   return Math.max(0, first.last - replica.last);
 }
 
-/** The injected faults that are active. A stopped replica is one as well. */
+/** Describes a replica's active injected network faults, if any. `problemOf` covers stopped replicas. */
 export function faultSentence(replica: ReplicaOverview): string | undefined {
   if (!hasAnswered(replica)) return undefined;
   const { isolated, delay_ms = 0, drop_rate = 0 } = replica.fault ?? {};
@@ -40,14 +43,16 @@ export function faultSentence(replica: ReplicaOverview): string | undefined {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
 }
 
-/** Why a replica does not do what it should, in one sentence. */
+/** Describes what is wrong with a replica, if anything. */
 export function problemOf(replica: ReplicaOverview): string | undefined {
   return replica.problem === "replica-stopped"
     ? "It rejects all requests until it is started."
     : (faultSentence(replica) ?? replica.detail);
 }
 
-/** Where the parts of a replica's log lie, as fractions of the log of the whole cluster. */
+/**
+ * The size of each segment of a replica's log, as a fraction of the index range that all replicas' logs span.
+ */
 export interface LogParts {
   readonly before: number;
   readonly checkpoint: number;

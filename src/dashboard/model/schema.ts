@@ -1,4 +1,4 @@
-/** The fields of a form, as a JSON Schema describes them. */
+/** Derives form fields from a JSON Schema. */
 
 export type Json = string | number | boolean | null | readonly Json[] | JsonObject;
 export interface JsonObject {
@@ -7,7 +7,7 @@ export interface JsonObject {
 
 interface Common {
   readonly description?: string | undefined;
-  /** The value is masked, and never kept. */
+  /** Whether the value must be masked on screen and never saved. */
   readonly secret?: boolean | undefined;
   readonly initial?: Json | undefined;
 }
@@ -19,7 +19,7 @@ export type InputField = Common &
         readonly kind: "text";
         readonly pattern?: string | undefined;
         readonly allowsEmpty?: boolean;
-        /** A large random number is a good value. */
+        /** Whether the value should be a large random number. */
         readonly isRandom?: boolean;
       }
     | { readonly kind: "number" }
@@ -28,7 +28,7 @@ export type InputField = Common &
     /** A period is entered like `10 min`, and its value is in milliseconds. */
     | { readonly kind: "period" }
     | { readonly kind: "time" }
-    /** A number or a list of numbers, as circuits take them. */
+    /** A circuit signal: a number or a list of numbers. */
     | { readonly kind: "signal" }
     | { readonly kind: "json" }
   );
@@ -49,10 +49,10 @@ export interface Property {
 
 export type ObjectField = Common & { readonly kind: "object"; readonly properties: readonly Property[] };
 
-/** An object whose names the user chooses. */
+/** An object with user-defined keys. */
 export type RecordField = Common & {
   readonly kind: "record";
-  /** The names that the record has before the user adds any. */
+  /** The keys that the form starts with. */
   readonly names: readonly string[];
   readonly fieldOf: (name: string) => Field;
 };
@@ -75,19 +75,19 @@ export function list(value: Json | undefined): readonly Json[] {
   return Array.isArray(value) ? value : [];
 }
 
-/** `leaf_index` is shown as "Leaf index". */
+/** Turns a property name such as `leaf_index` into a label such as "Leaf index". */
 function labelOf(name: string): string {
   const words = name.replaceAll("_", " ");
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-/** Keywords that change which values are allowed, and that no input can show. */
+/** JSON Schema keywords that our form controls can't represent. */
 const BEYOND_INPUTS = ["$ref", "allOf", "anyOf", "oneOf", "not", "if", "patternProperties", "prefixItems"];
 
 /**
- * A field that no rule covers is entered as JSON.
+ * Converts a schema to a form field, falling back to a raw JSON input for anything unsupported.
  *
- * @param within whether the field is part of a secret one
+ * @param within Whether the field is nested inside a secret field.
  */
 export function fieldOf(schema: Json | undefined, within = false): Field {
   if (!isObject(schema)) return { kind: "json", secret: within };
@@ -155,7 +155,10 @@ function objectField({ properties, required, additionalProperties }: JsonObject,
   return { kind: "record", names: [], fieldOf: () => value };
 }
 
-/** A valid value, if the schema or each of its required parts has an example. */
+/**
+ * Builds an example value. Returns undefined unless the schema, or each of its required properties, has an
+ * example or a default.
+ */
 export function exampleOf(schema: Json | undefined): Json | undefined {
   if (!isObject(schema)) return undefined;
   const [example = schema.default] = list(schema.examples);

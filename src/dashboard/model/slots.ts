@@ -1,13 +1,13 @@
-/** Provers and their slots, as cells of a drawing. */
+/** Lays out workers' slots as a grid of cells. */
 import { isFlagged } from "../../api/failing-worker.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { slotUse } from "../../state-machine/pools.ts";
 
-/** `off`: free, but the prover receives no tasks now. */
+/** The states of a slot. `off` means that it is unused, but its worker isn't currently receiving tasks. */
 export const slotStates = ["busy", "silent", "free", "off"] as const;
 export type SlotState = (typeof slotStates)[number];
 
-/** A worker has the first of these states that applies. The API has these facts in three fields. */
+/** A worker's display states, in order of precedence. They combine several fields from the API. */
 export const proverStates = ["dead", "suspect", "draining", "failing", "paused", "active"] as const;
 export type ProverState = (typeof proverStates)[number];
 
@@ -21,7 +21,7 @@ export function stateOf(worker: WorkerView): ProverState {
 
 export type SlotCounts = Readonly<Record<SlotState, number>>;
 
-/** A pool is in the best state of its workers, unless one of them fails. */
+/** Returns the healthiest state among a pool's workers, or "failing" if any of them is failing. */
 export function poolState(workers: readonly WorkerView[]): ProverState {
   if (workers.some((worker) => stateOf(worker) === "failing")) return "failing";
   return proverStates.findLast((state) => workers.some((worker) => stateOf(worker) === state)) ?? "dead";
@@ -49,17 +49,17 @@ export function countSlots(provers: readonly WorkerView[]): SlotCounts {
   return counts;
 }
 
-/** The size of a cell, and up to how many slots it is used. */
+/** Cell sizes, each with the maximum number of slots that it is used for. */
 const SIZES = [
   { slots: 300, cell: 16, gap: 3 },
   { slots: 1_500, cell: 9, gap: 3 },
   { slots: Number.POSITIVE_INFINITY, cell: 6, gap: 2 },
 ] as const;
 const PROVER_GAP = 6;
-/** With more slots, one cell stands for several. */
+/** Above this many slots, each cell represents several. */
 const CELLS_MAX = 10_000;
 
-/** Cells of one prover, side by side. */
+/** A horizontal run of cells that belong to one worker. */
 interface Run {
   readonly x: number;
   readonly y: number;
@@ -71,13 +71,13 @@ export interface Drawing {
   /** Distance between two cells. */
   readonly pitch: number;
   readonly height: number;
-  /** An SVG path with all cells of a state. */
+  /** For each state, one SVG path that draws all of its cells. */
   readonly paths: Readonly<Record<SlotState, string>>;
   readonly slotsPerCell: number;
   readonly runs: readonly Run[];
 }
 
-/** The cells of a worker stay together, unless they need more than a row. */
+/** Lays out the grid, keeping each worker's cells on one row if they fit. */
 export function drawSlots(provers: readonly WorkerView[], width: number): Drawing {
   const all = provers.map(slotsOf);
   const total = all.reduce((sum, slots) => sum + totalOf(slots), 0);

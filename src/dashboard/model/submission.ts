@@ -1,11 +1,11 @@
-/** What a submission consists of: the fields of the circuit, and the options that every task has. */
+/** Defines the submission form: the circuit's own fields, plus the options common to all tasks. */
 import type { CircuitView, RegisteredCircuit } from "../../api/circuits.ts";
 import type { OptionWith } from "../../api/task-options.ts";
 import { declarationOf } from "../../proofs/input-list.ts";
 import { factsOf } from "../../proofs/systems/catalog.ts";
 import { exampleOf, type Field, fieldOf, type Json, type ObjectField, type Property } from "./schema.ts";
 
-/** The bounds are those of `submissionOptions` in the API. */
+/** The options common to all tasks. Their limits match `submissionOptions` in the API. */
 const options = fieldOf({
   type: "object",
   properties: {
@@ -69,7 +69,10 @@ export function isOption(name: string): boolean {
   return propertiesOf(options).some((option) => option.name === name);
 }
 
-/** A registered circuit has no schema. Its definition names the public signals that the input or the client determines. */
+/**
+ * Builds the fields for a registered circuit. It has no JSON Schema, so we use the inputs and public signals
+ * in its definition.
+ */
 function registeredFields({ system, signals = [], inputs = [] }: RegisteredCircuit): readonly Property[] {
   const facts = factsOf(system);
   const isProgram = facts?.states === "public-values";
@@ -81,7 +84,7 @@ function registeredFields({ system, signals = [], inputs = [] }: RegisteredCircu
       ? { kind: "json", secret: true, description: "The program's input, as a JSON object." }
       : {
           kind: "record",
-          // The blank row is for inputs that the circuit was registered without.
+          // The blank row lets the user add inputs that weren't declared when the circuit was registered.
           names: [...new Set([...fromInput, ...inputs.map(({ name }) => name)]), ""],
           fieldOf: (name) => ({ kind: "signal", secret: !fromInput.has(name) }),
           description: `All inputs of the circuit by name: numbers, or lists like ["1", "2"].${expected}`,

@@ -1,4 +1,7 @@
-/** The headline of the page: how the cluster is, and what that means. The first condition that applies counts. */
+/**
+ * Summarizes the cluster's health as a headline and an explanation. Conditions are checked in priority order,
+ * and the first match wins.
+ */
 import type { Overview, ReplicaOverview } from "../../api/overview.ts";
 import { otherRefusals } from "../../api/refusals.ts";
 import type { ClientError } from "../../client/index.ts";
@@ -13,7 +16,10 @@ export interface Verdict {
   readonly detail: string;
 }
 
-/** After this time without a leader something is wrong. An election usually takes less than a second. */
+/**
+ * How long the cluster may be leaderless before we report a problem. An election usually takes less than a
+ * second.
+ */
 const ELECTION_MS = 5_000;
 
 const UNFIT: ReadonlySet<string> = new Set([
@@ -40,21 +46,24 @@ function quorumOf({ quorum, replicas }: Overview): number {
 }
 
 /**
- * Whether writes can succeed. The leader of an idle cluster still calls itself the leader when all others have failed since.
+ * Returns whether writes can succeed. Having a leader isn't enough, because an idle leader still reports that
+ * role even if all other replicas have since failed.
  */
 export function canWrite(overview: Overview): boolean {
   const { leader, replicas, voters = replicas.length } = overview;
   if (leader === undefined) return false;
-  // The view of one replica does not tell how many others answer.
+  // A single replica's view doesn't show how many others are responding, so in that case assume a quorum.
   return replicas.length < voters || spareReplicas(overview) >= 0;
 }
 
-/** An idle replica that has led says so until it wakes, but without a majority it cannot lead. */
+/**
+ * Returns the leader, but only if it has a quorum. An idle replica keeps claiming leadership until it wakes.
+ */
 export function leaderOf(overview: Overview): string | undefined {
   return canWrite(overview) ? overview.leader : undefined;
 }
 
-/** How many more replicas may fail; 0 if that is not known. */
+/** Returns how many more replica failures the cluster can tolerate, or 0 if unknown. */
 export function spareReplicas({ failures_tolerated_now = 0 }: Overview): number {
   return failures_tolerated_now;
 }
@@ -111,7 +120,11 @@ function withoutFiles(overview: Overview): Verdict | undefined {
   };
 }
 
-/** Tasks that no worker can take do not keep a cluster awake, nor do replicas that fail meanwhile. Only on Cloudflare does idling matter to users. */
+/**
+ * Describes an idle cluster, which may still have unassignable tasks or failed replicas, since neither keeps
+ * it awake. Idling matters to users only on Cloudflare, so we don't mention it for a working self-hosted
+ * cluster.
+ */
 function idle(overview: Overview): Verdict | undefined {
   if (!overview.asleep || (isSelfHosted(overview) && canWrite(overview))) return undefined;
   const { applied_at, replicas, degraded } = overview;
@@ -136,7 +149,7 @@ function idle(overview: Overview): Verdict | undefined {
   return failing(overview) ?? { mood: "idle", headline: "Idle", detail };
 }
 
-/** Under the address of one replica, the overview has only that replica. */
+/** Handles a page served from a single replica's address, where the overview contains only that replica. */
 function ownView({ replicas, voters = 1, leader }: Overview): Verdict | undefined {
   const [own, ...others] = replicas;
   if (own === undefined || others.length > 0) return undefined;
@@ -168,7 +181,7 @@ function leaderless(overview: Overview, leaderless_ms: number): Verdict | undefi
   };
 }
 
-/** Without a majority, other replicas may know more. */
+/** Notes which replica the data comes from, because without a quorum other replicas may have newer data. */
 function knowledge({ source, applied_index }: Overview): string {
   return source === undefined || applied_index === undefined
     ? ""
@@ -206,7 +219,7 @@ function wordsOf({ kind, circuit, repair }: Holdup, circuits: number, tasks: num
   }
 }
 
-/** Names the kind of trouble that holds up the most tasks. */
+/** Reports the kind of blocker that affects the most tasks. */
 function heldUp(overview: Overview): Verdict | undefined {
   const holdups = holdupsOf(overview);
   const [worst] = holdups
@@ -260,7 +273,7 @@ interface Seen {
 
 type Failure = Pick<ClientError, "code" | "status" | "message">;
 
-/** The last refresh has failed, so the page shows an older state. */
+/** Describes a failed refresh, and notes how old the displayed state is. */
 function unseen({ code, status, message }: Failure, seen: Seen | undefined): Verdict {
   const old = seen === undefined ? "" : ` This is the state as of ${clock(seen.at)}.`;
   if (code === "rate-limited")
@@ -283,9 +296,11 @@ function unseen({ code, status, message }: Failure, seen: Seen | undefined): Ver
 }
 
 /**
- * @param seen the last answer, and when it arrived
- * @param failure why the last refresh has failed
- * @param leaderless_ms for how long no refresh has found a leader
+ * Returns the health summary to display.
+ *
+ * @param seen The latest overview, and when it arrived.
+ * @param failure The error from the last refresh, if it failed.
+ * @param leaderless_ms How long refreshes have been finding no leader.
  */
 export function verdictOf(
   seen: Seen | undefined,

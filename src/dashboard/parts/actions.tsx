@@ -2,8 +2,8 @@ import type { ComponentChildren } from "preact";
 import { mayAct, type Role, session, writesRefused } from "../live/permission.ts";
 
 /**
- * Buttons that change something. With another role there is a sentence in their place; while the cluster cannot write, they are
- * disabled.
+ * Wraps buttons that perform writes. They are replaced by a hint if the token doesn't have the required role,
+ * and disabled while the cluster can't accept writes.
  */
 export function Actions({ needs, children }: { readonly needs: Role; readonly children: ComponentChildren }) {
   if (session.value === undefined) return null;

@@ -8,12 +8,15 @@ import { href } from "../routes.ts";
 import { Icon, type IconName } from "./icon.tsx";
 
 const now = signal(Date.now());
-/** Relative times are the only thing on the page that changes without an answer of the server. */
+/** Tick every second to update relative times, which change without any new data from the server. */
 setInterval(() => {
   if (!document.hidden) now.value = Date.now();
 }, 1_000);
 
-/** `3 min ago`, or in other words; the exact time is its title. */
+/**
+ * Shows a relative time such as `3 min ago`, with the exact time as a tooltip. Pass `words` to use a
+ * different format.
+ */
 export function Age({ of, words = age }: { readonly of: string | undefined; readonly words?: typeof age }) {
   if (of === undefined) return <span class="muted">–</span>;
   return (
@@ -37,7 +40,7 @@ export function Copy({ text, what }: { readonly text: string; readonly what: str
   return <IconButton icon={copied.value ? "check" : "copy"} label={`Copy ${what}`} onClick={copy} />;
 }
 
-/** The first and the last characters of an id. */
+/** Shows an abbreviated ID, with the full ID as a tooltip. */
 export function Id({ of, href }: { readonly of: string; readonly href?: string }) {
   const short = (
     <code title={of} data-id={of}>
@@ -47,7 +50,7 @@ export function Id({ of, href }: { readonly of: string; readonly href?: string }
   return href === undefined ? short : <a href={href}>{short}</a>;
 }
 
-/** Links to a task. Its name stands before its id. */
+/** Links to a task, showing its name (if any) followed by its ID. */
 export function TaskLink({
   of: { task_id, name },
 }: {
@@ -84,7 +87,7 @@ export function Button({ icon, tone, disabled, title, onClick, type = "button", 
   );
 }
 
-/** A part of a view with a heading. */
+/** A titled section of a view. */
 export function Panel({
   title,
   aside,
@@ -93,7 +96,7 @@ export function Panel({
 }: {
   readonly title: ComponentChildren;
   readonly aside?: ComponentChildren;
-  /** A class for its place in the view. */
+  /** A CSS class that positions the panel in the view. */
   readonly name?: string;
   readonly children: ComponentChildren;
 }) {
@@ -108,7 +111,7 @@ export function Panel({
   );
 }
 
-/** What would stand here, and the step that gets there. */
+/** An empty state, which explains what would appear here and what to do next. */
 export function Empty({
   title,
   children,
@@ -126,7 +129,7 @@ export function Empty({
 
 const LOADING_MS = 400;
 
-/** Appears only if an answer takes long, because a word that flashes up is distracting. */
+/** A loading indicator that appears after a short delay, so that fast responses don't cause a flicker. */
 export function Loading() {
   const isLate = useSignal(false);
   useEffect(() => {
@@ -155,7 +158,7 @@ export function Failure({ error, retry }: { readonly error: ClientError; readonl
   );
 }
 
-/** `label` is for screen readers, and is also the tooltip unless there is a `title`. */
+/** An icon-only button. `label` is read by screen readers, and is also the default tooltip. */
 export function IconButton(props: {
   readonly icon: IconName;
   readonly label: string;

@@ -1,6 +1,6 @@
 import { Copy } from "./basics.tsx";
 
-/** A command for a shell, to copy. */
+/** Shows a shell command with a copy button. */
 export function Command({ text, what }: { readonly text: string; readonly what: string }) {
   return (
     <div class="command">

@@ -1,4 +1,4 @@
-/** Questions before something is changed. */
+/** Modal dialogs and confirmation prompts. */
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
@@ -12,7 +12,7 @@ export function Dialog({
 }: {
   readonly title: string;
   readonly close: () => void;
-  /** The text of a button that closes it. Without it, the children bring their own footer. */
+  /** The label of the close button. Omit it if the children provide their own footer. */
   readonly closeLabel?: string;
   readonly children: ComponentChildren;
 }) {
@@ -34,14 +34,14 @@ export function Dialog({
 interface Question {
   readonly title: string;
   readonly text: ComponentChildren;
-  /** A verb, like "Stop the leader". */
+  /** The label of the confirm button, such as "Stop the leader". */
   readonly yes: string;
   readonly dangerous?: boolean;
 }
 
 const asked = signal<(Question & { readonly answer: (yes: boolean) => void }) | undefined>(undefined);
 
-/** Resolves with the user's answer. */
+/** Shows a confirmation dialog, and resolves to true if the user confirms. */
 export function confirm(question: Question): Promise<boolean> {
   return new Promise((answer) => {
     asked.value = { ...question, answer };

@@ -1,4 +1,6 @@
-/** Small drawings in the colour of their text. A word always stands beside them, so screen readers skip them. */
+/**
+ * Icons that inherit the text color. They always accompany a label, so they are hidden from screen readers.
+ */
 const paths = {
   check: "M3.5 8.5l3 3 6-7",
   cross: "M4.5 4.5l7 7m0-7l-7 7",

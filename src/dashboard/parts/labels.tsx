@@ -1,4 +1,7 @@
-/** What a worker has or a task requires, spelled as in the pool's `LABELS`. */
+/**
+ * Shows a worker's labels or a task's required labels, in the `name=value` format of the pool's `LABELS`
+ * setting.
+ */
 export function Labels({ of = {} }: { readonly of: Readonly<Record<string, string>> | undefined }) {
   return (
     <span class="labels">

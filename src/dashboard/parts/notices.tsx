@@ -1,7 +1,7 @@
 import { dismiss, notices } from "../live/actions.ts";
 import { Icon } from "./icon.tsx";
 
-/** How the last actions ended. */
+/** Shows notices with the outcomes of recent actions. */
 export function Notices() {
   return (
     <div class="notices" role="status" aria-live="polite">

@@ -1,6 +1,6 @@
 /**
- * The replicas as a ring, in the order of their numbers. The pulse on a line means that the committed index has moved since the
- * last refresh; nothing else moves.
+ * Draws the replicas as a ring, ordered by number. The only animation is a pulse on the links, which shows
+ * that the log has advanced since the last refresh.
  */
 import { useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
@@ -24,7 +24,7 @@ function pointAt(place: number, of: number): Point {
   return { x: SIZE / 2 + RADIUS * Math.cos(angle), y: SIZE / 2 + RADIUS * Math.sin(angle) };
 }
 
-/** Whether the log has grown since the refresh before. */
+/** Returns whether the log has advanced since the previous refresh. */
 function useMoved(index: number | undefined): boolean {
   const last = useSignal(index);
   const moved = last.peek() !== undefined && index !== last.peek();
@@ -34,14 +34,14 @@ function useMoved(index: number | undefined): boolean {
   return moved;
 }
 
-/** The part of a line between the edges of two nodes. */
+/** Returns the line between two nodes, trimmed so that it doesn't overlap their circles. */
 function between(from: Point, to: Point): { x1: number; y1: number; x2: number; y2: number } {
   const length = Math.hypot(to.x - from.x, to.y - from.y);
   const [dx, dy] = [((to.x - from.x) / length) * (NODE + 3), ((to.y - from.y) / length) * (NODE + 3)];
   return { x1: from.x + dx, y1: from.y + dy, x2: to.x - dx, y2: to.y - dy };
 }
 
-/** The ring's facts in words, for screen readers and for narrow screens. */
+/** A text alternative to the ring, for screen readers and narrow screens. */
 export function ReplicaList({ overview }: { readonly overview: Overview }) {
   const leader = leaderOf(overview);
   return (
@@ -78,7 +78,7 @@ export function Ring({ overview }: { readonly overview: Overview }) {
         const follows = "follows" in replica && replica.follows === leader;
         return (
           <line
-            // A new element shows the pulse again.
+            // Changing the key recreates the element, which restarts the pulse animation.
             key={`${replica.node_id} ${moved ? applied_index : ""}`}
             class={follows ? (moved ? "link moved" : "link") : "link cut"}
             {...between(top, point)}
@@ -98,7 +98,7 @@ export function Ring({ overview }: { readonly overview: Overview }) {
       {replicas.map((replica) => {
         const { x, y } = points.get(replica.node_id) ?? { x: 0, y: 0 };
         const state = replicaState(replica, overview);
-        // The replicas of an idle cluster send nothing.
+        // An idle cluster sends no heartbeats, so the time since the last one is meaningless.
         const heard = !overview.asleep && "heard_ms_ago" in replica ? replica.heard_ms_ago : undefined;
         return (
           <g key={replica.node_id} class={`node ${state}`}>

@@ -1,7 +1,7 @@
 import { enabled, setEnabled, shortcuts } from "../keys.ts";
 import { Dialog } from "./dialog.tsx";
 
-/** All shortcuts of this view, and the switch that turns them off. */
+/** A dialog that lists the current keyboard shortcuts and lets the user disable them. */
 export function Shortcuts({ close }: { readonly close: () => void }) {
   return (
     <Dialog title="Keyboard shortcuts" close={close} closeLabel="Close">

@@ -2,7 +2,7 @@ import { useSignal } from "@preact/signals";
 import { setToken, token } from "../live/session.ts";
 import { Button } from "./basics.tsx";
 
-/** Asks for a token. It is kept in this browser only, and never part of an address. */
+/** Prompts for a token. It is stored only in this browser, and never appears in a URL. */
 export function SignIn() {
   const text = useSignal("");
   const remembered = useSignal(false);

@@ -1,4 +1,4 @@
-/** The state of a task, an attempt, a worker or a replica: icon, word and colour say the same. */
+/** Shows the status of a task, attempt, worker or replica with a matching icon, label and color. */
 import type { TaskStatus } from "../../api/tasks.ts";
 import type { AttemptOutcome } from "../../state-machine/records.ts";
 import { Icon, type IconName } from "./icon.tsx";
@@ -6,7 +6,7 @@ import { Icon, type IconName } from "./icon.tsx";
 interface Appearance {
   readonly word: string;
   readonly icon: IconName;
-  /** A class that sets the colour. */
+  /** The CSS class that sets the color. */
   readonly tone: "waiting" | "running" | "done" | "failed" | "scheduled" | "muted" | "accent";
 }
 
@@ -62,7 +62,7 @@ function appearanceOf(name: string): Appearance {
   return tasks[name as TaskStatus] ?? others[name] ?? { word: name, icon: "warning", tone: "muted" };
 }
 
-/** The icon alone, for use beside a text that names the state. */
+/** Shows only the status icon, for use next to text that already describes the status. */
 export function StatusIcon({ of }: { readonly of: string | undefined }) {
   if (of === undefined) return <span class="status" />;
   const { icon, tone } = appearanceOf(of);

@@ -1,4 +1,4 @@
-/** One circuit: its load, what its proofs state and do not guarantee, and its files. */
+/** The detail page for a circuit, with its load, public signals, security caveats and files. */
 
 import type { CircuitAnswer } from "../../api/circuits.ts";
 import { declarationOf } from "../../proofs/input-list.ts";
@@ -73,7 +73,7 @@ export function CircuitView({ id }: DetailProps) {
   const { answer, reload } = useQuery(
     `circuit/${id}`,
     (signal) => client.peek().circuits.get(id, { consistency: "stale", inputs: true, signal }),
-    // The circuit is read once, because the overview has the numbers that change.
+    // Fetch the circuit only once, because its live statistics come from the overview.
     () => true,
   );
   const { value: circuit, error } = answer.value;

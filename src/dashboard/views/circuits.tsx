@@ -1,4 +1,4 @@
-/** All circuits: what waits for each, and who proves it. */
+/** Lists all circuits with their backlogs and workers. */
 import { useRef } from "preact/hooks";
 import { readCircuits } from "../live/circuits.ts";
 import { overview } from "../live/overview.ts";
@@ -9,7 +9,7 @@ import { bytes, plural } from "../model/format.ts";
 import { Failure, Loading } from "../parts/basics.tsx";
 import { CircuitTable } from "../parts/circuits/table.tsx";
 
-/** The shortest time between two reads of the definitions, which are large and seldom change. */
+/** The minimum interval between fetches of the definitions, which are large and rarely change. */
 const READ_MS_MIN = 10_000;
 
 export function CircuitsView() {

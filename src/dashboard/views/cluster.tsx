@@ -1,4 +1,4 @@
-/** The replicas: who leads, what each one has stored, and what happens when one fails. */
+/** The cluster page, with each replica's role and log, and the failover drill. */
 import type { Overview } from "../../api/overview.ts";
 import { act } from "../live/actions.ts";
 import { overview } from "../live/overview.ts";
@@ -32,7 +32,9 @@ function Drill() {
   );
 }
 
-/** Adding and removing members needs care, so the page shows the commands and does not run them. */
+/**
+ * Shows the CLI commands for membership changes. These need care, so the dashboard doesn't run them itself.
+ */
 function Members({ replicas }: Overview) {
   const { invite, add, promote, remove } = memberCommands(CLUSTER, replicas);
   return (

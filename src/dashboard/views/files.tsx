@@ -1,4 +1,6 @@
-/** The files of the token, or for an operator all, with what uses each of them. */
+/**
+ * Lists stored files and what references them. Operators see all files, and other tokens see only their own.
+ */
 import type { ListedFile } from "../../api/files.ts";
 import { act } from "../live/actions.ts";
 import { mayAct } from "../live/permission.ts";
@@ -14,7 +16,7 @@ const PAGE = 500;
 
 const storedBytes = (file: ListedFile): number => (file.complete ? file.bytes : file.uploaded_bytes);
 
-/** Pages can be empty if other tokens own the files in them. */
+/** Fetches the next non-empty page. A page can be empty if all of its files belong to other tokens. */
 async function readPage(cursor: string | undefined, signal: AbortSignal) {
   const options = { limit: PAGE, consistency: "stale", signal, retry_for_ms: 0 } as const;
   const page = await client.peek().files.list({ ...options, ...(cursor !== undefined && { cursor }) });

@@ -1,4 +1,7 @@
-/** All views but the overview. They are one file for the browser, so that a page that has one of them needs no server for the next. */
+/**
+ * The lazily loaded views, which are all except the overview. They share one bundle, so once it has loaded,
+ * switching views works even if the server is down.
+ */
 import type { ComponentType } from "preact";
 import type { DetailProps, ViewName } from "../routes.ts";
 import { CircuitView } from "./circuit.tsx";

@@ -1,4 +1,4 @@
-/** What happened, the newest first: events about the system, events of clients, or operations. */
+/** The log page, which lists system events, client events or operations, newest first. */
 import { type Signal, useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
@@ -26,13 +26,13 @@ import { go, href, place } from "../routes.ts";
 
 const STEP = 100;
 const ROWS_MAX = 500;
-/** The ids of the first event, with and without events about the system. */
+/** The ID of the very first event, which depends on whether system events are included. */
 const FIRST: ReadonlySet<string> = new Set(["0.0", "1"]);
 
 const shown = { system: "System", events: "Events", operations: "Operations" } as const;
 type Shown = keyof typeof shown;
 
-/** The list, with what stands in its place before there is one. */
+/** Renders the log table, or its loading, error or empty state. */
 function Lines<Item>({
   answer: { value, error, stale },
   reload,
@@ -91,7 +91,10 @@ function Lines<Item>({
   );
 }
 
-/** What replicas have observed since the view was opened. It is in no log, so it cannot be read later. */
+/**
+ * Collects the replicas' local observations while the view is open. They aren't stored in the log, so they
+ * can't be fetched later.
+ */
 function useObserved(): readonly (LogLine & { readonly index: number })[] {
   const observed = useSignal<readonly (LogLine & { readonly index: number })[]>([]);
   useEffect(

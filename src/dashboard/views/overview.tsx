@@ -1,4 +1,7 @@
-/** All at a glance: is the cluster well, what waits, what is being proved, what needs attention. */
+/**
+ * The overview page, which summarizes cluster health, waiting and running tasks, and anything that needs
+ * attention.
+ */
 
 import type { Overview } from "../../api/overview.ts";
 import { isIdle, overview } from "../live/overview.ts";
@@ -71,7 +74,10 @@ function proversNote({ workers, failing_workers = [] }: Overview): string {
     : "active";
 }
 
-/** Tasks that are prefetched are leased, and keep no slot busy. */
+/**
+ * Counts leased tasks and busy slots. They can differ, because a prefetched task is leased but doesn't occupy
+ * a slot.
+ */
 function slotsOf({ tasks, fleet }: Overview): { readonly leased: number; readonly busy: number } {
   const leased = countIn("leased", tasks);
   return { leased, busy: Math.min(leased, fleet?.busy ?? leased) };
@@ -125,7 +131,10 @@ function Figures(seen: Overview) {
   );
 }
 
-/** With separate tenants, only operators get the numbers. */
+/**
+ * Returns whether the cluster has any tasks. With tenant isolation, only operators receive the counts, so we
+ * assume that it does if they are missing.
+ */
 function hasTasks({ tasks }: Overview): boolean {
   return tasks === undefined || Object.values(tasks).some((number) => number > 0);
 }

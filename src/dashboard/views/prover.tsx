@@ -1,4 +1,4 @@
-/** One prover: what it does now, and the tasks that it has had. */
+/** The detail page for a worker, with its current activity and recent tasks. */
 import type { TaskView } from "../../api/tasks.ts";
 import type { WorkerView } from "../../api/workers.ts";
 import { ignoring } from "../../client/errors.ts";
@@ -18,7 +18,7 @@ import { type DetailProps, href } from "../routes.ts";
 const TASKS_SHOWN = 20;
 
 interface Found {
-  /** This is undefined if the prover is not connected. Its tasks can still be found. */
+  /** Undefined if the worker isn't connected. We can still list its past tasks. */
   readonly prover: WorkerView | undefined;
   readonly tasks: readonly TaskView[];
 }
@@ -74,7 +74,7 @@ function Facts({ prover }: { readonly prover: WorkerView }) {
   );
 }
 
-/** What became of the task elsewhere, after this prover had it. */
+/** Shows a task's current status if it has since moved away from this worker. */
 function Later({ id, task: { status, worker_id } }: { readonly id: string; readonly task: TaskView }) {
   if (worker_id === id || worker_id?.startsWith(`${id}.`)) return null;
   return (

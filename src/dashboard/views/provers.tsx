@@ -1,4 +1,4 @@
-/** All workers: which slots are busy, which provers are silent, and how to connect another one. */
+/** The workers page, with slot usage, each worker's health, and instructions for connecting more. */
 import { useSignal } from "@preact/signals";
 import type { WorkerView } from "../../api/workers.ts";
 import { pagesOf } from "../../client/pages.ts";

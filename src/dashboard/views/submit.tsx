@@ -1,4 +1,4 @@
-/** Submits a task for any circuit, with a form that is made of the circuit's schema. */
+/** The "New task" page, whose form is generated from the selected circuit's schema. */
 import { useSignal } from "@preact/signals";
 import type { CircuitView } from "../../api/circuits.ts";
 import { readCircuits } from "../live/circuits.ts";
@@ -10,7 +10,7 @@ import { Prose } from "../parts/prose.tsx";
 import { Submission } from "../parts/submit/submission.tsx";
 import { href, place } from "../routes.ts";
 
-/** With more circuits than this, there is a search. */
+/** Above this many circuits, we show a search box. */
 const LINKS_MAX = 12;
 
 function isOpen(circuit: CircuitView): boolean {
@@ -53,7 +53,7 @@ function CircuitChoice({
   );
 }
 
-/** How the keys were made: in words for known setups, else as the definition of the circuit says it. */
+/** Describes the circuit's trusted setup. Known kinds get an explanation, and others are shown verbatim. */
 function Keys({ setup }: { readonly setup: string | undefined }) {
   if (setup === undefined || setup === "unknown") return <p>Their origin is unknown.</p>;
   const meaning = setup.startsWith("dev")
@@ -69,7 +69,7 @@ function Keys({ setup }: { readonly setup: string | undefined }) {
   );
 }
 
-/** The public signals of a proof, and who made the keys. */
+/** A sidebar with the circuit's public signals and the origin of its keys. */
 function About({ circuit }: { readonly circuit: CircuitView }) {
   const signals =
     circuit.source === "built-in"

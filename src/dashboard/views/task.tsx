@@ -1,4 +1,4 @@
-/** One task: what happened to it, what it proves, and the proof. */
+/** The detail page for a task, with its timeline, public inputs and proof. */
 
 import { useEffect } from "preact/hooks";
 import { REPRODUCE_ROLE, reproduceArguments } from "../../api/reproduce.ts";
@@ -35,7 +35,7 @@ function stageOf({ status, attempt, attempts_spent, losses }: Task): string {
   return [status, attempt, attempts_spent, losses].join();
 }
 
-/** The attempts are read only if they can have changed since `before`. */
+/** Fetches a task, and refetches its attempts only if they may have changed since `before`. */
 async function read(id: string, before: Found | undefined, signal: AbortSignal): Promise<Found> {
   const options = { consistency: "stale", signal, retry_for_ms: 0 } as const;
   const { tasks } = client.peek();
@@ -46,7 +46,7 @@ async function read(id: string, before: Found | undefined, signal: AbortSignal):
   return { task, attempts: (await tasks.attempts(id, options)).items };
 }
 
-/** The events of an open task tell at once when it changes. */
+/** Subscribes to events while the task is unfinished, so that the page updates as soon as it changes. */
 function useFollowing(id: string, query: Query<Found>): void {
   const { answer, reload } = query;
   useEveryRefresh(query, ({ task }) => isLeased(task.status));

@@ -1,4 +1,4 @@
-/** The words for what can be done with tasks. */
+/** UI text for task actions. */
 import type { TaskAction } from "../../../state-machine/task-status.ts";
 
 interface Words {

@@ -1,4 +1,7 @@
-/** Counts and changes the tasks that match a filter. Each request covers a part of the history, so its length does not matter. */
+/**
+ * Counts and updates the tasks that match a filter. Requests are paginated, so this works for a history of
+ * any size.
+ */
 import { FIRST_CURSOR } from "../../../api/constants.ts";
 import type { BulkRequest } from "../../../api/tasks.ts";
 import { type Client, ClientError } from "../../../client/index.ts";
@@ -17,10 +20,10 @@ export async function countMatches(bulk: Bulk, selection: Selection, signal?: Ab
 }
 
 /**
- * Changes at most `total` tasks, and none if another number matches by now.
+ * Applies a bulk action to at most `total` tasks. Does nothing if the number of matches is no longer `total`.
  *
- * @param signal stops the work after the current request
- * @returns `differs` is true if it has stopped because the number of matching tasks has changed
+ * @param signal Stops the action after the current request.
+ * @returns The number of tasks changed, and whether we stopped because the number of matches had changed.
  */
 export async function changeExactly(
   bulk: Bulk,
@@ -28,7 +31,7 @@ export async function changeExactly(
   total: number,
   { signal, onChanged }: { readonly signal: AbortSignal; readonly onChanged: (changed: number) => void },
 ): Promise<{ readonly changed: number; readonly differs: boolean }> {
-  // A request with a cursor can compare only its own part with the number.
+  // Recount first, because a paginated request can check `expected_count` only against its own page.
   const matched = await countMatches(bulk, selection, signal);
   if (matched !== total) return { changed: 0, differs: !signal.aborted };
   let [changed, remaining] = [0, total];
@@ -37,7 +40,7 @@ export async function changeExactly(
       let cursor: string | undefined = FIRST_CURSOR;
       cursor !== undefined && remaining > 0 && !signal.aborted;
     ) {
-      // The client must not repeat the request: after a lost answer, it would change tasks that were not counted.
+      // Disable retries. If a response were lost, a retry could change tasks that weren't counted.
       const part = await bulk({ ...selection, expected_count: remaining, cursor }, { retry_for_ms: 0 });
       changed += part.changed;
       remaining -= part.matched - part.remaining;

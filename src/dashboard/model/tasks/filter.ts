@@ -1,4 +1,4 @@
-/** The filter of the task list: in the address, as tabs, and for the API. */
+/** Converts the task list's filter between URL parameters, tabs and API requests. */
 
 import type { BulkRequest, List, TaskStatus, TaskView } from "../../../api/tasks.ts";
 import type { TaskFilter } from "../../../client/index.ts";
@@ -20,7 +20,7 @@ const names = [
 export type FilterName = (typeof names)[number];
 export type Filter = { readonly [Name in FilterName]?: string };
 
-/** Drops what is not part of the filter. */
+/** Extracts the filter from query parameters, ignoring unrelated ones. */
 export function filterOf(query: Readonly<Record<string, string>>): Filter {
   return Object.fromEntries(names.flatMap((name) => (query[name] ? [[name, query[name]]] : [])));
 }
@@ -47,13 +47,16 @@ export const tabs: readonly Tab[] = [
   ...statusesIn("ended").map((status) => ({ title: endings[status].title, statuses: [status] })),
 ];
 
-/** A filter for several statuses can belong to more than one tab. */
+/** Returns whether a tab is selected. A filter with several statuses can select more than one tab. */
 export function isChosen({ statuses }: Tab, { status }: Filter): boolean {
   const wanted: readonly string[] = status?.split(",") ?? [];
   return statuses.length === 0 ? wanted.length === 0 : statuses.some((one) => wanted.includes(one));
 }
 
-/** Returns undefined for a tab with ended tasks, because the cluster's totals include those that were deleted. */
+/**
+ * Returns the count to show on a tab. Tabs that include finished tasks have none, because the cluster's
+ * totals also count deleted tasks.
+ */
 export function countOf(
   { statuses }: Tab,
   tasks: Partial<Readonly<Record<TaskStatus, number>>>,
@@ -66,7 +69,7 @@ export function listFilter({ unmatched, attempted, ...rest }: Filter): TaskFilte
   return { ...rest, ...(unmatched && { unmatched: true }), ...(attempted && { attempted: true }) };
 }
 
-/** A bulk request does not know all conditions of a list. */
+/** Returns whether the bulk API supports this filter. It accepts fewer conditions than the list API. */
 export function fitsBulk({ id, name, unmatched, attempted }: Filter): boolean {
   return id === undefined && name === undefined && unmatched === undefined && attempted === undefined;
 }
@@ -76,8 +79,8 @@ export function bulkFilter({ status, ...rest }: Filter): BulkRequest["filter"] {
 }
 
 /**
- * One request examines a limited number of tasks. If it did not get as far as the search before, the older tasks of that search
- * are kept.
+ * Merges a refreshed page with the previous results. A request scans a limited number of tasks, so if the
+ * refresh didn't reach as far back as the previous search, we keep that search's older rows.
  */
 export function withOlder(
   page: List<TaskView>,

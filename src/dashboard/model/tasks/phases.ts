@@ -8,7 +8,7 @@ import {
   type TaskStatus,
 } from "../../../state-machine/task-status.ts";
 
-/** Values of the filter `status`. */
+/** Comma-separated values for the `status` filter. */
 export const WAITING = statusesIn("waiting").filter(isQueued).join();
 export const PROVING = statusesIn("leased").join();
 
@@ -22,7 +22,7 @@ export const endings: Readonly<
 };
 
 export function countIn(phase: TaskPhase, tasks: Partial<Readonly<Record<TaskStatus, number>>> = {}): number {
-  // Blocked tasks wait for their parents, and are no work for provers yet.
+  // Exclude blocked tasks, which are waiting for their parents rather than for a worker.
   return statusesIn(phase)
     .filter((status) => phase !== "waiting" || isQueued(status))
     .reduce((sum, status) => sum + (tasks[status] ?? 0), 0);
@@ -32,7 +32,10 @@ type Leased = Pick<TaskView, "waiting" | "progress" | "started_at">;
 
 export const hasBegun = ({ waiting }: Leased): boolean => waiting?.for !== "slot" && waiting?.for !== "files";
 
-/** A worker says only with its next heartbeat that a task waits, so the tasks with progress come first, and then the oldest. */
+/**
+ * Guesses which leased tasks are actually occupying the slots. A worker doesn't report that a task is waiting
+ * until its next heartbeat, so we prefer tasks that have reported progress, and then the oldest.
+ */
 export function inSlots<Task extends Leased>(leased: readonly Task[], slots: number): readonly Task[] {
   const rank = (task: Leased): number =>
     !hasBegun(task) || task.waiting?.for === "delivery" ? 2 : Number(task.progress === undefined);

@@ -2,32 +2,39 @@
 import type { PipelineStep } from "../../../api/graphs.ts";
 import { hasEnded } from "../../../state-machine/task-status.ts";
 
-/** One task, a folded row, or a lane that carries the edges of a box past a row. */
+/**
+ * A cell in the layout: a single task, a collapsed group of tasks, or a "lane" that routes an edge through
+ * this row to a later one.
+ */
 export interface Cell {
   readonly key: string;
-  /** Empty for a lane. */
+  /** The tasks in this cell. Empty for a lane. */
   readonly steps: readonly PipelineStep[];
-  /** The cell's share of the row's width, and its middle. Both are between 0 and 1. */
+  /** The cell's width and center (`x`), as fractions of the row's width. */
   readonly width: number;
   readonly x: number;
-  /** The middles of the cells in the row above that lead here. */
+  /** The centers of the cells in the row above that have an edge to this one. */
   readonly from: readonly number[];
 }
 
 export interface Row {
-  /** The first and the last level in the row, from 1. */
+  /** The first and last level in this row, counting from 1. */
   readonly levels: readonly [first: number, last: number];
   readonly folded: boolean;
   readonly cells: readonly Cell[];
 }
 
-/** A pipeline with more levels keeps only those that matter as rows of their own. */
+/** Pipelines deeper than this are collapsed, so that only the important levels get their own rows. */
 const LEVELS_MAX = 10;
 const LANE_WEIGHT = 0.15;
 
 const parentsOf = ({ after = {} }: PipelineStep): readonly string[] => Object.values(after);
 
-/** @param steps in order of submission, so that parents come before their children */
+/**
+ * Groups the steps by their depth in the pipeline.
+ *
+ * @param steps The steps in submission order, so that parents come before their children.
+ */
 function levelsOf(steps: readonly PipelineStep[]): readonly (readonly PipelineStep[])[] {
   const levels: PipelineStep[][] = [];
   const level_of = new Map<string, number>();
@@ -44,7 +51,10 @@ interface Band {
   readonly steps: PipelineStep[];
 }
 
-/** Joins the levels between the first, the last, the first open one, and those with a marked task. */
+/**
+ * Merges consecutive levels of a deep pipeline into bands. The first level, the last, the first unfinished
+ * one, and any with a marked task stay separate.
+ */
 function bandsOf(steps: readonly PipelineStep[], marked: readonly string[]): readonly Band[] {
   const levels = levelsOf(steps);
   const open = levels.findIndex((level) => level.some(({ status }) => !hasEnded(status)));
@@ -66,7 +76,12 @@ function bandsOf(steps: readonly PipelineStep[], marked: readonly string[]): rea
   return bands;
 }
 
-/** @param columns the most tasks that fit side by side @param marked the ids of tasks whose levels are not joined with others */
+/**
+ * Computes the rows of the pipeline diagram.
+ *
+ * @param columns The maximum number of tasks that fit side by side.
+ * @param marked The IDs of tasks whose levels must not be merged with others.
+ */
 export function layoutOf(
   steps: readonly PipelineStep[],
   columns: number,
@@ -76,7 +91,7 @@ export function layoutOf(
     const folded = all.length > columns || levels[0] < levels[1];
     return { levels, folded, boxes: folded ? [all] : all.map((step) => [step]) };
   });
-  // A box is known by the id of its first task.
+  // Each box is keyed by the ID of its first task.
   const box_of = new Map<string, string>();
   const last_row = new Map<string, number>();
   const boxRows = bands.map(({ boxes }, row) =>

@@ -1,4 +1,4 @@
-/** The progress of the tasks that have one tag. */
+/** Tracks the progress of a "run": the set of tasks that share a tag. */
 import type { Overview } from "../../../api/overview.ts";
 import type { List, TaskView } from "../../../api/tasks.ts";
 import { hasEnded, type TaskStatus } from "../../../state-machine/task-status.ts";
@@ -10,24 +10,27 @@ export interface Run {
   readonly tasks: Partial<Readonly<Record<TaskStatus, number>>>;
   readonly total: number;
   readonly ended: number;
-  /** This is false if older tasks were not searched. */
+  /** False if the search stopped early, so older tasks may be missing from the counts. */
   readonly whole: boolean;
   /** The id of the run's oldest task. */
   readonly oldest: string | undefined;
-  /** When the run's newest tasks ended, in order. */
+  /** The most recent completion times, in ascending order. */
   readonly ends: readonly number[];
-  /** The circuits of its open tasks. */
+  /** The circuits of the run's unfinished tasks. */
   readonly circuits?: ReadonlySet<string>;
-  /** An open task waits after this fault of a machine. */
+  /** Set if an unfinished task is waiting to be retried after a machine fault. */
   readonly fault?: { readonly error?: string | undefined } | undefined;
 }
 
-/** The speed is that of the last tasks: provers come and go, and a cached task may have ended days ago. */
+/**
+ * We estimate throughput from only this many recent completions, because workers come and go, and a cached
+ * task may have finished days ago.
+ */
 const ENDS_MAX = 20;
 
 /**
- * Counts page by page, the newest tasks first. Finding that no older task has the tag takes many requests, so a repeat ends at the
- * oldest task of the search `before`.
+ * Counts a run's tasks page by page, newest first. Confirming that no older task has the tag takes many
+ * requests, so a recount stops at the oldest task of the previous result, `before`.
  */
 export async function countRun(
   read: (cursor: string | undefined) => Promise<List<Counted>>,
@@ -60,17 +63,23 @@ export async function countRun(
   return { ...run, tasks, ends, circuits, fault };
 }
 
-/** The trouble that keeps the run from ending. A tenant gets no circuits in the overview, and sees only the faults of its own tasks. */
+/**
+ * Returns the worker fault that is stalling the run, if any. A tenant's overview omits circuits, so tenants
+ * see only the faults on their own tasks.
+ */
 export function repairOf({ circuits = new Set(), fault }: Run, seen: Overview | undefined): Run["fault"] {
   if (seen?.circuits === undefined) return fault;
   return Object.entries(seen.circuits).find(([name, { repair }]) => repair && circuits.has(name))?.[1].repair;
 }
 
-/** Returns undefined if nothing is being proved, or if too few tasks have ended for an estimate. */
+/**
+ * Estimates the remaining milliseconds. Returns undefined if the count is incomplete, nothing is being
+ * proved, or too few tasks have completed.
+ */
 export function timeLeft({ tasks, total, ended, whole, ends }: Run): number | undefined {
   const gaps = ends.slice(1).map((end, nth) => end - (ends[nth] ?? end));
   if (!whole || gaps.length < 2 || (tasks.assigned ?? 0) + (tasks.in_progress ?? 0) === 0) return undefined;
-  // The longest gap may be the pause between an earlier run and this one.
+  // Discard the longest gap, which may be the pause between an earlier run and this one.
   const sum = gaps.reduce((all, gap) => all + gap) - Math.max(...gaps);
   return ((total - ended) * sum) / (gaps.length - 1);
 }

@@ -1,11 +1,11 @@
-/** What the proof of a task states, and what a browser can check of it. */
+/** Describes a proof's public signals, and whether the browser can verify it. */
 import type { CircuitAnswer } from "../../../api/circuits.ts";
 import { factsOf } from "../../../proofs/systems/catalog.ts";
 
 export interface Signal {
   readonly name: string;
   readonly meaning: string;
-  /** The signal binds a proof to its task. */
+  /** Whether this is the context signal, which binds a proof to its task. */
   readonly isContext: boolean;
 }
 
@@ -16,7 +16,7 @@ const sources: Readonly<Record<string, string>> = {
   context: "Binds the proof to this task.",
 };
 
-/** The public signals in their order, lists element by element. */
+/** Returns the public signals in order, expanding arrays into their elements. */
 export function signalsOf(circuit: Circuit): readonly Signal[] {
   if (circuit.source === "built-in")
     return (circuit.statement ?? []).map(({ name, meaning }) => ({
@@ -35,7 +35,7 @@ export function signalsOf(circuit: Circuit): readonly Signal[] {
   });
 }
 
-/** Why a browser cannot verify the proofs of this circuit; undefined where it can. */
+/** Explains why the browser can't verify this circuit's proofs, or returns undefined if it can. */
 export function uncheckable({ source, verifying_key, ...circuit }: Circuit): string | undefined {
   const system = source === "registered" && "system" in circuit ? factsOf(circuit.system) : undefined;
   if (system !== undefined && !system.in_browser && system.states !== "nothing")
@@ -55,7 +55,7 @@ export function forge(public_inputs: readonly string[]): Forgery | undefined {
   const [first, ...others] = public_inputs;
   if (first === undefined) return undefined;
   const from = first.slice(-1);
-  // The digit becomes smaller where it can, so that the number stays below the field's order.
+  // Decrement the digit if possible, so that the value stays below the field modulus.
   const to = from === "0" ? "1" : String(Number(from) - 1);
   return { public_inputs: [first.slice(0, -1) + to, ...others], from, to };
 }

@@ -1,4 +1,7 @@
-/** The life of a task as rows over one time axis, which begins when the task was created. All times are those of the log. */
+/**
+ * Builds a task's timeline as rows on a shared time axis that starts at its creation. All times come from the
+ * replicated log's clock.
+ */
 import type { ReplicaOverview } from "../../../api/overview.ts";
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
 import type { AttemptOutcome, FailureCause } from "../../../state-machine/records.ts";
@@ -14,16 +17,16 @@ interface Bar {
 
 export interface TimelineRow {
   readonly title: string;
-  /** A class that sets the colour. */
+  /** The CSS class that sets the row's color. */
   readonly tone: "accent" | "waiting" | "running" | "done" | "failed" | "muted";
-  /** A bar without length is a moment. */
+  /** The row's time spans. A zero-length bar marks a point in time. */
   readonly bars: readonly Bar[];
   readonly text: string;
-  /** The log entry that recorded it. */
+  /** The index of the log entry that recorded this step. */
   readonly entry?: number | undefined;
   readonly worker_id?: string;
   readonly error?: string | undefined;
-  /** Whether the step is still going on. */
+  /** Whether the step is still in progress. */
   readonly open?: boolean;
 }
 
@@ -35,10 +38,10 @@ export interface Timeline {
 type Task = Timed & Pick<TaskView, "created_index" | "ended_index">;
 
 interface Ending {
-  /** These words continue a sentence that begins with the prover's name. */
+  /** The text that follows the worker's name, such as "took too long". */
   readonly words: string;
   readonly tone: TimelineRow["tone"];
-  /** Such an ending does not count against the maximum number of attempts. */
+  /** Set if this outcome doesn't count toward `max_attempts`. */
   readonly free?: true;
 }
 
@@ -54,7 +57,10 @@ const outcomes: Readonly<Record<Exclude<AttemptOutcome, "completed">, Ending>> =
   expired: { words: "reached the deadline", tone: "failed" },
 };
 
-/** How an attempt ended without a proof. Undefined for a worker's own code, and for an outcome of a later version. */
+/**
+ * Describes an unsuccessful attempt's outcome. Returns undefined for worker-defined error codes, and for
+ * outcomes added in a later version.
+ */
 export function endingOf(outcome: string): Ending | undefined {
   return Object.entries(outcomes).find(([known]) => known === outcome)?.[1];
 }
@@ -64,11 +70,15 @@ const causes: Readonly<Record<string, string>> = {
   transient: " because of a temporary fault",
 } satisfies Record<Exclude<FailureCause, "task">, string>;
 
-/** @param now_ms the cluster's time at the last refresh: the end of bars that have not ended */
+/**
+ * Builds the timeline from a task and its attempts.
+ *
+ * @param now_ms The cluster's time at the last refresh. Bars for unfinished steps extend to it.
+ */
 export function timelineOf(task: Task, recorded: readonly AttemptView[], now_ms: number): Timeline {
   const start = Date.parse(task.created_at);
   const since = (time: string): number => Math.max(0, Date.parse(time) - start);
-  // An attempt that was resumed is recorded after those that began later.
+  // Sort by attempt number, because a resumed attempt is recorded after ones that started later.
   const attempts = recorded.toSorted((one, other) => one.attempt - other.attempt);
   const ended = task.completed_at === undefined ? undefined : since(task.completed_at);
   const waits = ended === undefined && attempts.every(({ outcome }) => outcome !== undefined);
@@ -89,12 +99,18 @@ function moment(at_ms: number): Bar {
   return { from_ms: at_ms, to_ms: at_ms };
 }
 
-/** The cluster counts the time in which a completed attempt waited for a slot or for files as waiting. */
+/**
+ * Returns when an attempt's bar starts. For a completed attempt, that is when proving began, because the
+ * cluster counts the wait for a slot or files as queue time.
+ */
 function beginOf({ outcome, granted_at, proving_at = granted_at }: AttemptView): string {
   return outcome === "completed" ? proving_at : granted_at;
 }
 
-/** The bars are the times without a worker: before the first attempt, between attempts, and since the last one. */
+/**
+ * Builds the "Waited" row, with bars for the time before the first attempt, between attempts, and since the
+ * last one.
+ */
 function waited(
   attempts: readonly AttemptView[],
   since: (time: string) => number,
@@ -126,7 +142,8 @@ function endOf({ outcome, cause, proved_ms }: AttemptView, took_ms: number): str
   const took = duration(took_ms);
   if (outcome === undefined) return `proving for ${took}`;
   if (outcome === "completed") {
-    // The prover measures with its own clock, so its part can seem longer than the whole.
+    // Clamp the prover's reported time. It comes from a different clock, so it can exceed the attempt's
+    // duration.
     const computing = duration(Math.min(proved_ms ?? took_ms, took_ms));
     return `proved in ${took}${computing === took ? "" : `, of which ${computing} computing`}`;
   }
@@ -134,7 +151,10 @@ function endOf({ outcome, cause, proved_ms }: AttemptView, took_ms: number): str
   return `${words} after ${took}${causes[cause ?? ""] ?? ""}${free ? "; this does not count as an attempt" : ""}`;
 }
 
-/** An accepted proof was verified before the attempt ended, and the verification has a row of its own. */
+/**
+ * Builds the rows for one attempt. If its proof was verified, that final part of the attempt gets a separate
+ * row.
+ */
 function rowsOf(attempt: AttemptView, since: (time: string) => number, end: number): readonly TimelineRow[] {
   const { outcome, worker_id, error, verified_ms = 0, peak_memory_bytes, load_allowance_ms } = attempt;
   const load = load_allowance_ms === undefined ? "" : "; this includes loading the key";
@@ -148,7 +168,7 @@ function rowsOf(attempt: AttemptView, since: (time: string) => number, end: numb
     bars: [{ from_ms, to_ms }],
     text: endOf(attempt, ended_ms - from_ms) + load + memory,
     worker_id,
-    // The row's text already names the outcome.
+    // Strip the outcome prefix, which the row's text already shows.
     error: error?.replace(`${outcome}: `, ""),
     open: outcome === undefined,
   };
@@ -170,7 +190,7 @@ const units = [
 ] as const;
 const TICKS_MAX = 5;
 
-/** Round times for an axis of this length, from 0. */
+/** Returns ticks at round intervals for an axis from 0 to `length_ms`. */
 export function ticksOf(length_ms: number): readonly { readonly at_ms: number; readonly label: string }[] {
   const steps = units.flatMap(({ ms, name, steps }) =>
     steps.map((step) => ({ ms, name, step_ms: step * ms })),
@@ -187,11 +207,15 @@ export function ticksOf(length_ms: number): readonly { readonly at_ms: number; r
   }));
 }
 
-/** How many replicas have applied a log entry. Nothing is known of those that do not answer. */
+/**
+ * Describes how many replicas have applied a log entry. Unresponsive replicas are mentioned separately,
+ * because their state is unknown.
+ */
 export function replicasWith(index: number, replicas: readonly ReplicaOverview[]): string {
   const answering = replicas.filter((replica) => "role" in replica);
   const having = answering.filter(({ commit, applied }) => Math.min(commit, applied) >= index).length;
-  // A task shows only committed entries, so these reports are older than the task.
+  // A task only refers to committed entries. If no replica reports this one, our overview is just out of
+  // date.
   if (having === 0) return "committed";
   const silent = replicas.length - answering.length;
   if (silent === 0) return `on ${having} of ${plural(replicas.length, "replica")}`;

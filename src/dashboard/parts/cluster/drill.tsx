@@ -1,4 +1,6 @@
-/** Shows that the cluster survives the loss of its leader, and how long it takes. */
+/**
+ * The UI for the failover drill, which demonstrates how quickly the cluster recovers from losing its leader.
+ */
 import { useSignal } from "@preact/signals";
 import { drill, startAgain, startDrill } from "../../live/drill.ts";
 import { overview } from "../../live/overview.ts";
@@ -9,12 +11,15 @@ import { leaderOf, spareReplicas } from "../../model/verdict.ts";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
-/** Stops the leader where faults can be injected. Elsewhere the leader hands its leadership over. */
+/**
+ * Starts the drill. It stops the leader if fault injection is enabled, and transfers leadership otherwise.
+ */
 export function DrillButton() {
   const running = useSignal(false);
   const seen = overview.value;
   const leader = seen && leaderOf(seen);
-  // The view of one replica does not tell how many others may fail.
+  // Skip this check in a single replica's view, which doesn't show how many failures the cluster can
+  // tolerate.
   const fragile = seen !== undefined && seen.replicas.length >= (seen.voters ?? 1) && spareReplicas(seen) < 1;
   if (session.value === undefined || !mayAct("operator") || seen?.voters === 1) return null;
   const kind = session.value.faults ? "stop" : "transfer";
@@ -59,7 +64,8 @@ export function DrillResult() {
   const { kind, leader, failure, restarted } = seen;
   const replica = overview.value?.replicas.find(({ node_id }) => node_id === leader);
   const sentence = seen.writable && provingSentence(seen);
-  // The stopped replica is missing from the view of another single replica.
+  // If the page shows only another replica's view, the old leader isn't listed, so assume that it is still
+  // stopped.
   const stopped = replica === undefined || replica.problem === "replica-stopped";
   return (
     <div class="drill" aria-live="polite">

@@ -1,6 +1,9 @@
 import { Age } from "../basics.tsx";
 
-/** Shows nothing if no backup is known, because the cluster's warnings cover that case. */
+/**
+ * Shows when the last backup succeeded. Renders nothing if there is none, because the cluster's warnings
+ * cover that case.
+ */
 export function LastBackup({ at }: { readonly at: string | undefined }) {
   return at === undefined ? null : (
     <p class="muted">

@@ -1,4 +1,4 @@
-/** All that an operator can do with one replica. */
+/** A dialog with the operator's actions for one replica. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import type { ReplicaOverview } from "../../../api/overview.ts";

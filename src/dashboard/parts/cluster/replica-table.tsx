@@ -1,4 +1,4 @@
-/** The replicas as a table. It says in words what the ring shows. */
+/** A table of the replicas, which is the text counterpart of the ring diagram. */
 import { useSignal } from "@preact/signals";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
 import { injectFault } from "../../live/faults.ts";
@@ -17,7 +17,7 @@ import { Button, IconButton } from "../basics.tsx";
 import { Status } from "../status.tsx";
 import { ReplicaDialog } from "./replica-dialog.tsx";
 
-/** What the replica stores of the log, on the same scale for all replicas. */
+/** A bar that shows which part of the log a replica stores. All replicas' bars share one scale. */
 function LogStrip({ replica, all }: { readonly replica: AnsweringReplica; readonly all: Overview }) {
   const { first, checkpoint, commit, last } = replica;
   const parts = logParts(replica, all.replicas);
@@ -57,7 +57,7 @@ function Host({ replica }: { readonly replica: ReplicaOverview }) {
   );
 }
 
-/** Whether the replicas have regions. Those on the user's own machines have none. */
+/** Returns whether any replica reports a region. Self-hosted replicas don't. */
 function hasRegions({ replicas }: Overview): boolean {
   return replicas.some((replica) => hasAnswered(replica) && replica.region !== undefined);
 }

@@ -1,4 +1,7 @@
-/** The tokens' names and roles, for an operator. A new secret should not pass through a browser, so the page changes none. */
+/**
+ * Lists token names and roles for operators. The list is read-only, because new secrets shouldn't pass
+ * through a browser.
+ */
 import { useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { dayAndClock } from "../../model/format.ts";

@@ -1,4 +1,4 @@
-/** One row of the log: where, when and what; its JSON when it is opened. */
+/** A log row with a position, time and description. It expands to show the raw JSON. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { curl } from "../../model/curl.ts";
@@ -28,7 +28,7 @@ export function Line({
   request,
   children,
 }: {
-  /** The row's log index, or the text that stands in its place. */
+  /** The row's formatted log index, or a placeholder if it has none. */
   readonly place: string;
   readonly at: string | undefined;
   readonly json: unknown;

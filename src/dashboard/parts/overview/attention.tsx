@@ -1,4 +1,7 @@
-/** What an operator should look at: failed tasks with their reasons, silent workers, and tasks that no worker can take. */
+/**
+ * The "Needs attention" panel, which lists problems such as failed tasks, unresponsive workers and tasks that
+ * no worker can run.
+ */
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
 import type { Overview, ReplicaOverview } from "../../../api/overview.ts";
@@ -67,7 +70,7 @@ function ReplicaProblem({ replica }: { readonly replica: ReplicaOverview }) {
   );
 }
 
-/** A list that changes only together with some numbers of the overview. */
+/** Fetches a list, and refetches it only when the overview counters selected by `numbersOf` change. */
 function useListOf<Value>(
   key: string,
   numbersOf: (overview: Overview | undefined) => unknown,
@@ -89,7 +92,7 @@ function useListOf<Value>(
 function Failures() {
   const failed = useListOf(
     "recent failures",
-    // A cluster with separate tenants does not count the tasks of all.
+    // The overview may omit task counts when tenants are isolated, so fall back on the log index.
     (seen) => seen?.tasks?.failed ?? seen?.applied_index,
     (signal) => {
       const created_after = new Date(Date.now() - RECENT_MS).toISOString();
@@ -121,7 +124,10 @@ function Failures() {
     });
 }
 
-/** A fault of a machine, such as a lack of memory, fails no task, but the operator must hear of it. */
+/**
+ * Lists unfinished tasks with a failed attempt. A machine fault, such as running out of memory, doesn't fail
+ * the task, but the operator still needs to know.
+ */
 function FailedAttempts() {
   const open = useListOf(
     "failed attempts",
@@ -131,7 +137,8 @@ function FailedAttempts() {
       return client.peek().tasks.list({ ...filter, attempted: true, signal });
     },
   );
-  // The prover that an open task names has its next attempt, and has not failed.
+  // Leave out `worker_id`. On an unfinished task, it refers to the worker running the next attempt, not the
+  // one that failed.
   const retried = (open?.items ?? []).flatMap(({ error, circuit }) =>
     error === undefined ? [] : [{ error, circuit }],
   );

@@ -1,4 +1,4 @@
-/** How much was proved, and how long it took: as plots, and as a table with the same numbers. */
+/** Charts of throughput and latency, plus a table with the same data. */
 import { useSignal } from "@preact/signals";
 import { useMemo, useRef } from "preact/hooks";
 import type { History } from "../../../api/history.ts";
@@ -20,7 +20,7 @@ import { href } from "../../routes.ts";
 import { Failure, Loading, Panel } from "../basics.tsx";
 import { Plot, type PlotProps, type Series } from "./plot.tsx";
 
-/** The shortest time between two reads. Long histories are large and change slowly. */
+/** The minimum interval between fetches. Longer histories are large and change slowly. */
 const READ_MS_MIN = { hour: 10_000, longer: 60_000 } as const;
 const COLOURS = ["accent", "scheduled", "waiting", "running"] as const;
 
@@ -42,7 +42,10 @@ function useHistory(range: RangeName) {
   );
 }
 
-/** The circuits with the most tasks have a colour of their own. The failed tasks of all stand on top. */
+/**
+ * Builds the throughput chart. The busiest circuits each get their own color, and failures from all circuits
+ * are stacked on top.
+ */
 function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "title"> {
   const few = circuits.length <= COLOURS.length + 1;
   const own = few ? circuits : circuits.slice(0, COLOURS.length);
@@ -67,7 +70,7 @@ function throughput({ times, circuits, bounds_ms }: History): Omit<PlotProps, "t
 function timesOf(durations: Work["waiting"], history: History): Omit<PlotProps, "title"> {
   const { times, bounds_ms } = history;
   const words = (ms: number): string => boundWords(ms, bounds_ms);
-  // Times above the last bound are drawn at twice that bound.
+  // Durations in the histogram's overflow bucket are drawn at twice the last bound.
   const top = 2 * (bounds_ms.at(-1) ?? 0);
   const line = (label: string, share: number, colour: string) => {
     const total = overall(durations, bounds_ms, share);

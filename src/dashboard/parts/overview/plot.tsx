@@ -1,4 +1,7 @@
-/** A plot over time, with a legend that has the values at the pointer. The table of the history has the same numbers. */
+/**
+ * A time series chart whose legend shows the values under the pointer. The history table shows the same data
+ * as text.
+ */
 import { useSignal } from "@preact/signals";
 import { count, dayAndClock, shortClock, shortDay } from "../../model/format.ts";
 import {
@@ -13,27 +16,30 @@ import {
 
 export interface Series {
   readonly label: string;
-  /** A name from colours.css. */
+  /** A color name from colours.css. */
   readonly colour: string;
   readonly values: readonly (number | null)[];
-  /** The value for the whole time. */
+  /** The formatted value for the entire time range. */
   readonly total: string;
 }
 
 export interface PlotProps {
   readonly title: string;
-  /** The list of what the plot counts. */
+  /** A link to the list of tasks that the chart counts. */
   readonly list?: string;
-  /** In seconds since 1970. */
+  /** The start of each time step, in Unix seconds. */
   readonly times: readonly number[];
   readonly series: readonly Series[];
-  /** `stacked`: numbers, as bars whose heights add up. `lines`: durations in milliseconds. */
+  /** Use `stacked` for counts drawn as stacked bars, and `lines` for durations in milliseconds. */
   readonly shape: "stacked" | "lines";
-  /** The text of one value. */
+  /** Formats a value for the legend. */
   readonly words?: (value: number) => string;
 }
 
-/** Returns for each series the sums of all series before it. The last entry has the sums of all. */
+/**
+ * Returns each series' baseline for stacking, which is the sum of the series before it. An extra, final entry
+ * holds the totals.
+ */
 function sumsOf(series: readonly Series[], length: number): readonly (readonly number[])[] {
   const sums = [new Array<number>(length).fill(0)];
   for (const { values } of series) sums.push((sums.at(-1) ?? []).map((sum, at) => sum + (values[at] ?? 0)));

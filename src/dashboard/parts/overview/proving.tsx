@@ -1,4 +1,4 @@
-/** The tasks in the workers' slots, which are as many as the figure "Proving" says. */
+/** Lists the tasks that occupy workers' slots, consistent with the overview's "Proving" count. */
 import type { TaskView } from "../../../api/tasks.ts";
 import { useEveryRefresh, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
@@ -8,7 +8,10 @@ import { href } from "../../routes.ts";
 import { Age, Panel, TaskLink } from "../basics.tsx";
 
 const TASKS_SHOWN = 5;
-/** The list begins with the newest tasks, and in a busy fleet those are only prefetched. */
+/**
+ * We fetch more tasks than we show, because the API returns the newest first, and in a busy fleet those have
+ * only been prefetched.
+ */
 const TASKS_READ = 100;
 
 function Task({ task }: { readonly task: TaskView }) {

@@ -1,11 +1,14 @@
-/** For a cluster without tasks: one click to the first proof, and one to see that it survives a failure. */
+/**
+ * A getting-started panel for a cluster with no tasks. It submits an example proof with one click, and
+ * suggests a failover drill.
+ */
 import { mayAct, session } from "../../live/permission.ts";
 import { useSubmitting } from "../../live/submitting.ts";
 import { href } from "../../routes.ts";
 import { Actions } from "../actions.tsx";
 import { Button, Failure, Panel } from "../basics.tsx";
 
-/** A tree with two leaves. The proof says that one of them is 0x1234, and does not show which. */
+/** A tree with two leaves. The proof shows that one of them is 0x1234 without revealing which. */
 const EXAMPLE = { leaves: ["0x1234", "0xfedc"], leaf_index: 0 };
 
 export function TryIt({ provers }: { readonly provers: number }) {

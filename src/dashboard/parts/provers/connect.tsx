@@ -5,7 +5,7 @@ import { CLUSTER, token } from "../../live/session.ts";
 import { poolCommand } from "../../model/pool-command.ts";
 import { Command } from "../command.tsx";
 
-/** How another machine becomes a worker. */
+/** Shows instructions for connecting a proving machine. */
 export function Connect() {
   const needsToken = token.value !== undefined || session.value?.role !== undefined;
   const { text, ownAuthority } = poolCommand(CLUSTER, overview.value?.replicas ?? [], needsToken);

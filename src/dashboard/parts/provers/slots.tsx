@@ -5,8 +5,9 @@ import { drawSlots, proverAt, slotStates } from "../../model/slots.ts";
 import { go, href } from "../../routes.ts";
 
 /**
- * One cell for each slot. All cells of a state are one path, so thousands of slots are four elements. The table has the same facts and
- * links for keyboards and screen readers.
+ * Draws one cell per slot. All cells in the same state share an SVG path, so even thousands of slots need
+ * only four elements. The worker table provides the same information and links for keyboard and screen reader
+ * users.
  */
 export function Slots({ provers }: { readonly provers: readonly WorkerView[] }) {
   const width = useSignal(0);
@@ -22,7 +23,7 @@ export function Slots({ provers }: { readonly provers: readonly WorkerView[] }) 
     observer.observe(current);
     return () => observer.disconnect();
   }, []);
-  // The width is known after the first layout.
+  // Draw nothing until the first layout has determined the width.
   const drawing = useMemo(
     () => drawSlots(width.value === 0 ? [] : provers, width.value),
     [provers, width.value],

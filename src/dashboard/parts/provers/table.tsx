@@ -18,12 +18,12 @@ const ROWS_MAX = 500;
 const CIRCUITS_SHOWN = 5;
 const TASKS_SHOWN = 3;
 
-/** A lease id begins with the id of its task. */
+/** Extracts the task ID, which is the first part of a lease ID. */
 function taskOf(lease_id: string): string {
   return lease_id.split(".")[0] ?? lease_id;
 }
 
-/** Shows when a silent worker was last heard. Other workers are heard all the time. */
+/** Shows when we last heard from an unresponsive worker. For healthy workers, it would always be just now. */
 export function Heard({ prover: { state, heard_ms_ago } }: { readonly prover: WorkerView }) {
   return state === "suspect" && heard_ms_ago !== undefined ? (
     <small>last heard {age(0, heard_ms_ago)}</small>
@@ -35,7 +35,7 @@ export function Busy({ of: workers }: { readonly of: readonly WorkerView[] }) {
   return <>{`${sum(uses.map(({ busy }) => busy))} of ${sum(uses.map(({ slots }) => slots))} busy`}</>;
 }
 
-/** Why the machine takes no tasks, takes none of a circuit, or fails them. */
+/** Shows why a worker is failing tasks or not accepting them, either for one circuit or for all. */
 export function Problems({ of: { circuits, problems = [], failing } }: { readonly of: WorkerView }) {
   return (
     <>
@@ -63,7 +63,7 @@ function Circuits({ names }: { readonly names: readonly string[] }) {
   );
 }
 
-/** The tasks that a worker has now, with their progress. */
+/** Shows a worker's current tasks and their progress. */
 export function CurrentTasks({ of: { worker_id, leases, progress = {} } }: { readonly of: WorkerView }) {
   const more = leases.length - TASKS_SHOWN;
   if (leases.length === 0) return <span class="muted">–</span>;
@@ -80,7 +80,7 @@ export function CurrentTasks({ of: { worker_id, leases, progress = {} } }: { rea
   );
 }
 
-/** How many of its attempts gave a proof. Attempts that were cancelled or returned are in neither count. */
+/** Shows a worker's completed and failed attempt counts. Canceled and released attempts count as neither. */
 export function EndedTasks({ of: { worker_id, completed, failed } }: { readonly of: WorkerView }) {
   return (
     <span class="ended">
@@ -127,7 +127,11 @@ function WorkerCells({ worker }: { readonly worker: WorkerView }) {
   );
 }
 
-/** One row for a machine. If it has several workers, each has a row below it. @param changed undefined if the user may change nothing */
+/**
+ * Renders a pool's row, followed by a row for each worker if it has several.
+ *
+ * @param changed Called after an action. Undefined if the user has no permission to make changes.
+ */
 function Pool(props: {
   readonly id: string;
   readonly workers: readonly WorkerView[];

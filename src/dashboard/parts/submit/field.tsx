@@ -1,4 +1,4 @@
-/** The fields of a form that is made of a schema. */
+/** Renders the fields of a schema-generated form. */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
@@ -22,10 +22,10 @@ import { Button, IconButton } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
 import { Errors, Input, Lines } from "./input.tsx";
 
-/** What all fields of a form share. */
+/** State shared by all fields of a form. */
 export interface FormState {
   readonly errors: readonly FieldError[];
-  /** Whether secret values can be read on the page. */
+  /** Whether secret values are shown unmasked. */
   readonly revealed: boolean;
 }
 
@@ -50,7 +50,7 @@ export function FormField(props: FieldProps) {
   }
 }
 
-/** A decimal number of 248 bits. */
+/** Returns a random 248-bit integer as a decimal string. */
 function randomNumber(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(31));
   return bytes.reduce((number, byte) => number * 256n + BigInt(byte), 0n).toString();
@@ -93,7 +93,7 @@ function sizeOf({ min, max }: ListDraft["field"]): string {
   return max === Number.POSITIVE_INFINITY ? "" : `Up to ${count(max)} items.`;
 }
 
-/** Longer lists are always one text. */
+/** Lists longer than this are always edited in a single text area. */
 const ROWS_MAX = 50;
 
 function ListFields({ draft, label, pointer, required, form, change }: FieldProps<ListDraft>) {
@@ -289,7 +289,7 @@ function ObjectFields({ draft, label, pointer, required, form, change }: FieldPr
   );
 }
 
-/** The fields of an object, below each other. */
+/** Renders an object's fields in a vertical stack. */
 export function Entries({
   entries,
   pointer,

@@ -1,4 +1,4 @@
-/** The inputs of a form that is made of a schema. */
+/** The input controls of a schema-generated form. */
 import type { FieldError } from "../../../api/problem.ts";
 import { type Draft, type InputDraft, splitList } from "../../model/form.ts";
 
@@ -13,7 +13,10 @@ interface InputProps {
   readonly onPaste?: (event: ClipboardEvent) => void;
 }
 
-/** The input does not have `type="password"`, because browsers would offer to keep the value. */
+/**
+ * Renders the control for one field. Secrets are masked with CSS instead of `type="password"`, so that
+ * browsers don't offer to save them.
+ */
 export function Input({ draft, change, revealed, invalid, id, label, describedBy, onPaste }: InputProps) {
   const { field, text } = draft;
   const enter = ({ currentTarget }: { readonly currentTarget: { readonly value: string } }): void =>
@@ -81,7 +84,7 @@ export function Errors({ of, id }: { readonly of: readonly FieldError[]; readonl
   );
 }
 
-/** A list as one text. What is pasted is split at commas and spaces too. */
+/** Edits a list in a text area, one item per line. Pasted text is also split on commas and spaces. */
 export function Lines({
   texts,
   label,

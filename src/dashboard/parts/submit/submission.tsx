@@ -1,4 +1,4 @@
-/** The form for one circuit, and the command that does the same. */
+/** The submission form for one circuit, along with the equivalent curl command. */
 
 import { type Signal, signal, useSignal } from "@preact/signals";
 import { useMemo, useRef } from "preact/hooks";
@@ -29,8 +29,8 @@ import { Entries } from "./field.tsx";
 import { Errors } from "./input.tsx";
 
 /**
- * What was typed into each form stays until the page is loaded again, so that a task that has failed can be corrected. It is kept in
- * memory alone, because inputs are secret, and another token does not see it.
+ * Preserves each form's contents until the page is reloaded, so that the user can correct and resubmit a
+ * failed task. Inputs are private, so drafts are held only in memory and are keyed by token.
  */
 const drafts = new Map<string, Signal<ObjectDraft>>();
 

@@ -7,7 +7,7 @@ import { Actions } from "../actions.tsx";
 import { Button } from "../basics.tsx";
 import { confirm } from "../dialog.tsx";
 
-/** Retry, cancel and delete, where the task allows it. */
+/** Shows the retry, cancel and delete buttons that apply to the task's current status. */
 export function TaskActions({
   task: { task_id, status, waiting },
   changed,

@@ -5,7 +5,7 @@ import { Command } from "../command.tsx";
 
 type Shown = NonNullable<TaskView["files"]>[string];
 
-/** Ids and hashes come only for the task's owner and for operators. */
+/** Lists a task's files. The API returns their IDs and hashes only to the task's owner and to operators. */
 export function Files({ task }: { readonly task: TaskView }) {
   const files = Object.entries(task.files ?? {});
   const result = task.verified !== undefined ? (task.proof as Shown | undefined) : undefined;

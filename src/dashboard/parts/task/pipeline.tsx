@@ -1,4 +1,4 @@
-/** The picture of a task's pipeline. */
+/** Draws a diagram of a task's pipeline. */
 import { signal, useSignal } from "@preact/signals";
 import { taskStatuses } from "../../../api/constants.ts";
 import type { Pipeline as Found, PipelineStep } from "../../../api/graphs.ts";
@@ -18,11 +18,11 @@ wide.addEventListener("change", () => {
   isWide.value = wide.matches;
 });
 
-/** What every step needs to know of the picture. */
+/** Context shared by all steps in the diagram. */
 interface Scene {
   readonly current: string;
   readonly cause: string | undefined;
-  /** The name under which a child gets each result, by the id of the parent. */
+  /** Maps a parent task's ID to the name under which its child receives the result. */
   readonly names: ReadonlyMap<string, string>;
 }
 
@@ -70,7 +70,10 @@ function Counts({ steps }: { readonly steps: readonly PipelineStep[] }) {
   );
 }
 
-/** A folded row still shows this task, the failures that are causes, and the running tasks. */
+/**
+ * Renders a collapsed row. It still shows the current task, running tasks, and failures that weren't
+ * inherited from a parent.
+ */
 function Folded(props: {
   readonly row: Row;
   readonly steps: readonly PipelineStep[];

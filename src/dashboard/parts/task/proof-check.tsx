@@ -1,4 +1,7 @@
-/** Verifies the proof of a task in this browser. A changed statement shows that the check can fail. */
+/**
+ * Verifies a task's proof in the browser. The user can tamper with a public input to confirm that
+ * verification then fails.
+ */
 import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";
@@ -59,7 +62,7 @@ function Result({
   );
 }
 
-/** Saves what the page already has, so that it works without a connection. */
+/** Downloads data that is already in memory as a JSON file, so it works offline. */
 function save(name: string, content: unknown): void {
   const address = URL.createObjectURL(new Blob([JSON.stringify(content)], { type: "application/json" }));
   const link = document.createElement("a");
@@ -69,7 +72,10 @@ function save(name: string, content: unknown): void {
   setTimeout(() => URL.revokeObjectURL(address));
 }
 
-/** The cluster writes it only for keys on BN254, in the formats of snarkjs. */
+/**
+ * Shows the calldata for a verifier contract. The cluster generates it only for BN254 keys in snarkjs
+ * formats.
+ */
 function Calldata({ task, circuit }: Props) {
   const text = useSignal<string | undefined>(undefined);
   const { curve } = circuit.verifying_key as { readonly curve?: string };

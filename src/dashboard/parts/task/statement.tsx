@@ -6,10 +6,16 @@ import { signalsOf } from "../../model/tasks/statement.ts";
 import { Button, Copy, Id, Panel } from "../basics.tsx";
 import { Prose } from "../prose.tsx";
 
-/** Only this many signals are shown at first, because a circuit can have thousands and the check of the proof stands below them. */
+/**
+ * How many signals to show initially. A circuit can have thousands, which would push the verification panel
+ * far down the page.
+ */
 const SIGNALS_FIRST = 16;
 
-/** The public inputs with their names and meanings. The private input is not shown: the API does not return it. */
+/**
+ * Shows the public inputs with their names and descriptions. The private input isn't shown, because the API
+ * doesn't return it.
+ */
 export function Statement({
   task,
   circuit,

@@ -1,4 +1,4 @@
-/** The life of a task: one row for each step, with the same facts as text. */
+/** Draws a task's timeline, with a bar and a text description for each step. */
 import type { AttemptView, TaskView } from "../../../api/tasks.ts";
 import { overview } from "../../live/overview.ts";
 import { useQuery } from "../../live/query.ts";
@@ -9,7 +9,7 @@ import { roundDuration } from "../../model/plot.ts";
 import { replicasWith, type TimelineRow, ticksOf, timelineOf } from "../../model/tasks/timeline.ts";
 import { href } from "../../routes.ts";
 
-/** `as log entry 48,120, on 3 of 3 replicas`, as the replicas have reported it. */
+/** Shows a log entry's replication status, such as `as log entry 48,120, on 3 of 3 replicas`. */
 function Entry({ index }: { readonly index: number }) {
   const replicas = overview.value?.replicas;
   return (
@@ -22,7 +22,7 @@ function Entry({ index }: { readonly index: number }) {
 
 const DAY_MS = 86_400_000;
 
-/** What to expect of an attempt that is under way. */
+/** Shows the circuit's median proving time over the last day, as a guide for a running attempt. */
 function UsualTime({ circuit }: { readonly circuit: string }) {
   const { answer } = useQuery(
     "history of a day by hours",

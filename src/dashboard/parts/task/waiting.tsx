@@ -1,4 +1,4 @@
-/** Why a task has no worker yet. */
+/** Explains why a task is still waiting. */
 
 import type { TaskView } from "../../../api/tasks.ts";
 import { isQueued } from "../../../state-machine/task-status.ts";
@@ -64,7 +64,7 @@ function Reason({ task: { waiting } }: Props) {
   );
 }
 
-/** Names every reason, because the task waits until all are gone. */
+/** Shows every reason why the task is waiting, because all of them must be resolved before it can run. */
 export function Waiting({ task }: Props) {
   const { circuit, status, not_before, paused, unmatched } = task;
   if (!isQueued(status)) return <Reason task={task} />;

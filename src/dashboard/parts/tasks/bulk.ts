@@ -11,7 +11,7 @@ import { changeExactly, countMatches } from "../../model/tasks/bulk.ts";
 import { bulkFilter, type Filter } from "../../model/tasks/filter.ts";
 import { confirm } from "../dialog.tsx";
 
-/** A change that takes several requests. */
+/** The progress of a bulk action that spans several requests. */
 export interface Progress {
   readonly action: TaskAction;
   readonly changed: number;
@@ -32,7 +32,7 @@ function ask(action: TaskAction, tasks: number, before = ""): Promise<boolean> {
 
 const PARALLEL = 8;
 
-/** Changes those of the selected tasks whose status allows the action. */
+/** Applies an action to the selected tasks, skipping any whose status doesn't allow it. */
 export async function changeSelected(action: TaskAction, selected: readonly TaskView[]): Promise<void> {
   const queue = selected.filter(({ status }) => allows(status, action)).map(({ task_id }) => task_id);
   const total = queue.length;
@@ -64,8 +64,8 @@ export async function changeSelected(action: TaskAction, selected: readonly Task
 }
 
 /**
- * Asks with the number of matching tasks, and changes exactly as many. If the number has changed since, nothing happens, and it
- * asks again.
+ * Applies an action to all tasks that match a filter, after the user confirms how many there are. If that
+ * number changes in the meantime, we stop and ask again.
  */
 export async function changeAll(action: TaskAction, filter: Filter): Promise<void> {
   let before = "";

@@ -1,4 +1,4 @@
-/** The filter of the task list. It is in the address, so that a list can be sent to others. */
+/** The task list's filter controls. The filter is stored in the URL, so that users can share a link to it. */
 import { useSignal } from "@preact/signals";
 import { overview } from "../../live/overview.ts";
 import { useQuery } from "../../live/query.ts";
@@ -33,7 +33,10 @@ export function linkTo(filter: Filter): string {
   return href("tasks", undefined, filter);
 }
 
-/** The numbers are those of all tasks, so they are left out while there are other conditions. */
+/**
+ * Renders the status tabs. Their counts are cluster-wide totals, so we hide them when other filters are
+ * active.
+ */
 export function Tabs({ filter }: { readonly filter: Filter }) {
   const tasks = conditionsOf(filter).length === 0 ? overview.value?.tasks : undefined;
   return (
@@ -58,7 +61,7 @@ function isTime(name: FilterName): boolean {
   return name === "created_after" || name === "created_before";
 }
 
-/** The address can have any text. */
+/** Formats a timestamp from the URL, leaving it unchanged if it isn't a valid date. */
 function shownTime(text: string): string {
   const time = Date.parse(text);
   return Number.isNaN(time) ? text : dayAndClock(time);

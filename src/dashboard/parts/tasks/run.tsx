@@ -1,4 +1,4 @@
-/** Shows the progress of a run, above the tasks of its tag. */
+/** Shows the progress of a run (all tasks with one tag) above the task list. */
 import { useRef } from "preact/hooks";
 import { repairText } from "../../../api/failing-worker.ts";
 import { overview } from "../../live/overview.ts";
@@ -15,7 +15,7 @@ const PAGE = 500;
 /** One search reads at most this many pages. */
 const PAGES = 20;
 
-/** What has ended comes first, so that the bar fills from the left. */
+/** Finished statuses come first, so that the bar fills from the left. */
 const parts = [...tabs.slice(3), ...tabs.slice(1, 3).reverse()];
 
 export function RunProgress({ tag }: { readonly tag: string }) {

@@ -1,4 +1,4 @@
-/** What can be done with the selected tasks, or with all that match the filter. */
+/** A toolbar with actions for the selected tasks, or for all tasks that match the filter. */
 import { useSignal } from "@preact/signals";
 import type { TaskView } from "../../../api/tasks.ts";
 import { allows, type TaskAction } from "../../../state-machine/task-status.ts";
@@ -19,7 +19,7 @@ export function Selection({
   changed,
 }: {
   readonly tasks: readonly TaskView[];
-  /** All tasks that match the filter are meant, also those that are not shown. */
+  /** Whether the selection covers every task that matches the filter, including those that aren't shown. */
   readonly all: boolean;
   readonly filter: Filter;
   readonly selectAll: () => void;

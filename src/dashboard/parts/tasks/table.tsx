@@ -10,7 +10,9 @@ import { Labels } from "../labels.tsx";
 import { Status } from "../status.tsx";
 import { Tags } from "../tags.tsx";
 
-/** A row shows the last tags, which include that of the newest run. The page of the task has all. */
+/**
+ * A row shows only the last few tags, which include the most recent run's. The task's page lists all of them.
+ */
 const TAGS_SHOWN = 3;
 
 function waited(task: TaskView): string {
@@ -23,7 +25,10 @@ function proved(task: TaskView): string {
   return proved_ms === undefined ? "–" : duration(proved_ms);
 }
 
-/** Lost workers cost no attempt, so this is not the number of the last attempt. */
+/**
+ * Formats how many attempts a task has used. This can be lower than the last attempt's number, because losing
+ * a worker doesn't count.
+ */
 function attempts({ status, attempts_spent, max_attempts }: TaskView): string {
   const current = isLeased(status) || status === "completed" ? 1 : 0;
   return `${attempts_spent + current} of ${max_attempts}`;
@@ -100,7 +105,7 @@ export function TaskTable({
   selectAll,
 }: {
   readonly tasks: readonly TaskView[];
-  /** All tasks of the table have failed, so the reasons matter more than the times. */
+  /** Whether the table lists only failed tasks, in which case it shows errors instead of timings. */
   readonly failed: boolean;
   readonly selected: ReadonlySet<string>;
   readonly select: (task_id: string) => void;
