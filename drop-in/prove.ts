@@ -34,7 +34,11 @@ async function withCall(
   const { timeout_ms } = settings;
   const signal = timeout_ms === undefined ? new AbortController().signal : AbortSignal.timeout(timeout_ms);
   const key = await readKey(zkey);
-  if (key.protocol !== protocol) throw new Error(`zkey file is not ${protocol}`);
+  // The message starts like snarkjs's own, which programs may match.
+  if (key.protocol !== protocol)
+    throw new Error(
+      `zkey file is not ${protocol}. Use a ${protocol} key, or prove with snarkjs.${key.protocol} instead.`,
+    );
   try {
     return await use({ settings, key, signal });
   } catch (cause) {

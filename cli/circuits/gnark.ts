@@ -11,6 +11,7 @@ import { protocols } from "../../src/proofs/systems/protocols.ts";
 import { checked, type Defined, withContext } from "./define.ts";
 import { listedSignals, type Signal, sizeOf, unnamedSignals } from "./signals.ts";
 import { reading } from "./source.ts";
+import { rejectSnarkjsKey } from "./snarkjs-key.ts";
 
 /** The flags of `circuits add --gnark`. */
 export interface GnarkAddition {
@@ -52,6 +53,7 @@ export async function defineGnark(options: GnarkAddition): Promise<Defined> {
 /** Unlike the router, the command has the time for any number of compressed points. */
 function keyIn(bytes: Uint8Array): Fields {
   const key = jsonIn(bytes) ?? (isPlonkKey(bytes) ? plonkKey : groth16Key)(new Decoder(bytes, "the key"));
+  rejectSnarkjsKey(key);
   if (!isObject(key) || !("Kzg" in key || "G1" in key))
     throw new Malformed("its JSON has neither the field G1 of Groth16 nor the field Kzg of PLONK");
   return protocols["Kzg" in key ? "gnark-plonk" : "groth16"].dialect?.key(key) ?? key;

@@ -38,6 +38,7 @@ import { type NamedPaths, namedPath, uploadAll } from "../connection/transfers.t
 import { print, printJson, shellWord, table } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 import { roughly } from "../terminal/progress-bar.ts";
+import { rejectSnarkjsKey } from "../circuits/snarkjs-key.ts";
 
 interface AddFlags
   extends TargetFlags,
@@ -247,7 +248,7 @@ function definerOf(name: string, argument: string | undefined, flags: AddFlags):
   if (argument !== undefined && flags.nativeWitness)
     throw new UsageProblem(`Use either --native-witness or "${argument}", not both.`);
   if (argument?.startsWith("@"))
-    return async () => ({ definition: readJson(argument.slice(1)), warnings: [] });
+    return async () => ({ definition: rejectSnarkjsKey(readJson(argument.slice(1))), warnings: [] });
   if (argument !== undefined)
     throw new UsageProblem(`Unexpected argument "${argument}". ${adviceFor(argument)}`);
   const zkey = required(flags.zkey, "flag --zkey with the URL or file of the proving key");

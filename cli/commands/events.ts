@@ -8,7 +8,7 @@ import { print } from "../terminal/output.ts";
 const EVENTS_PAGE = 1_000;
 
 interface EventsFlags extends TargetFlags {
-  readonly after: number;
+  readonly after: number | "latest";
   readonly follow: boolean;
   readonly system: boolean;
 }
@@ -27,6 +27,8 @@ async function showEvents({ after, follow, system, json, ...target }: EventsFlag
     await followed();
     return;
   }
+  if (after === "latest")
+    throw new UsageProblem("--after latest requires -f, because it shows only new events.");
   for (let seq = after; ; ) {
     const page = client.events.list({ after: seq, limit: EVENTS_PAGE });
     const { events } = await page;
@@ -35,9 +37,13 @@ async function showEvents({ after, follow, system, json, ...target }: EventsFlag
   }
 }
 
+function position(text: string): EventsFlags["after"] {
+  return text === "latest" ? text : wholeNumber("after", 0, Number.MAX_SAFE_INTEGER)(text);
+}
+
 export function eventsCommand(command: Command): void {
   withTarget(command)
-    .option("--after <n>", "start after this event", wholeNumber("after", 0, Number.MAX_SAFE_INTEGER), 0)
+    .option("--after <n>", 'start after this event; with -f, "latest" shows only new events', position, 0)
     .option("-f, --follow", "wait for new events")
     .option("--system", "with -f: also show changes to tasks, workers and replicas")
     .action(showEvents);

@@ -7,8 +7,9 @@ import { clientFor } from "../connection/target.ts";
 import { changeAll } from "../tasks/change-all.ts";
 import { statusOption, warnOfUnknownCircuit } from "../tasks/filter-flags.ts";
 import { wholeId } from "../tasks/task-id.ts";
-import { print, printJson } from "../terminal/output.ts";
+import { print, printJson, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
+import { allows, TASK_STATUSES } from "../../src/state-machine/task-status.ts";
 
 type Action = BulkRequest["action"];
 
@@ -57,6 +58,12 @@ async function change(action: Action, id: string | undefined, flags: ChangeFlags
   const request = { action, filter, dry_run, expected_count };
   const done = await withProgress("Changing tasks", (report) => changeAll(client, request, report));
   if (done.matched === 0) await warnOfUnknownCircuit(client, circuit);
+  if (status !== undefined && !allows(status, action)) {
+    const allowed = TASK_STATUSES.filter((other) => allows(other, action)).join(", ");
+    warn(
+      `--status ${status} matches nothing, because only tasks with these statuses can be ${DONE[action]}: ${allowed}.`,
+    );
+  }
   if (json) return printJson(done);
   const outcome = dry_run ? "none changed in this dry run" : `${done.changed} ${DONE[action]}`;
   print(`${done.matched} matched, ${outcome}, ${done.skipped} skipped.`);

@@ -44,6 +44,8 @@ function adviceOnExtraArguments({ args, options }: Command): string {
   if (args.some((word) => /^\{|^\w+:(?![/\d])/.test(word)))
     return "Put JSON in single quotes, so that the shell doesn't split it.";
   if (accepts("--zkey")) return "Pass each file with its flag, as in --wasm FILE --zkey FILE.";
+  if (accepts("--each") && args.some((word) => /^\w+=/.test(word)))
+    return `Pass the input as one JSON object, such as '{"a":"1","b":"2"}'. For several files or parents, repeat --file or --after.`;
   if (accepts("--each")) return "To submit several inputs, pass their directory to --each.";
   return accepts("--status") ? USE_FILTER : "";
 }

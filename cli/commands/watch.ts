@@ -110,7 +110,8 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
     if (seen === "") await warnIfOutIsFile(task, options.out);
     show(task.status, describe(task), task.attempt);
     if (endedStatuses.has(task.status)) return conclude(client, task, options);
-    if (task.status === "pending" && Date.now() >= look_for_worker_at) {
+    // Skip our advice if the cluster has already reported that there is no worker.
+    if (task.status === "pending" && task.waiting?.for !== "worker" && Date.now() >= look_for_worker_at) {
       look_for_worker_at = Number.POSITIVE_INFINITY;
       const advice = await missingWorker(client, task.circuit);
       if (advice !== undefined) say("pending", advice);

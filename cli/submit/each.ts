@@ -116,6 +116,13 @@ function fitting(label: string): string {
     : label;
 }
 
+/** Only the cluster can fully check these two flags. Each replaces the input's own option, so it is at fault. */
+function rejectionOf({ errors, message }: ClientError, flags: TaskFlags): string {
+  const [, field] = errors[0]?.pointer.split("/") ?? [];
+  const isFromFlag = (field === "deadline" || field === "requires") && flags[field] !== undefined;
+  return isFromFlag ? message.replace(new RegExp(`^${field}[. ]`), `--${field} `) : message;
+}
+
 class Run {
   failures: Failure[] = [];
   /** Inputs whose result this run has saved; without waiting, those that it has submitted. */
@@ -282,7 +289,8 @@ class Run {
     } catch (error) {
       const isRefusal = error instanceof ClientError && INPUT_REFUSALS.includes(error.code);
       if (!isRefusal && !(error instanceof FileChanged)) throw error;
-      this.failures.push({ input: input.place, error: error.message });
+      const reason = error instanceof ClientError ? rejectionOf(error, this.#parts.flags) : error.message;
+      this.failures.push({ input: input.place, error: reason });
       return undefined;
     } finally {
       onBytes(input.own?.bytes ?? 0);

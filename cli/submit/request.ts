@@ -21,6 +21,7 @@ import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { wholeId } from "../tasks/task-id.ts";
 import { withReturn } from "./input-file.ts";
 import { narrowed } from "./public-names.ts";
+import { warn } from "../terminal/output.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -112,6 +113,11 @@ function checked<Value>(flag: string, field: "tags" | "deadline", value: Value):
   throw new UsageProblem(`--${flag} ${rule}.`);
 }
 
+function addTag(tag: string, before?: readonly string[]): readonly string[] {
+  if (tag.includes(",")) warn(`"${tag}" is treated as a single tag. To add several, repeat --tag for each.`);
+  return checked("tag", "tags", repeated(tag, before));
+}
+
 export function withTaskFlags(command: Command): Command {
   return command
     .option("--name <name>", "the task's display name in lists and the dashboard", checkedName)
@@ -126,11 +132,7 @@ export function withTaskFlags(command: Command): Command {
       "wait for this task, and receive its result as a file with this name; can be repeated",
       addParent,
     )
-    .option(
-      "--tag <tag>",
-      "a tag for finding the task later; can be repeated",
-      (tag, before?: readonly string[]) => checked("tag", "tags", repeated(tag, before)),
-    )
+    .option("--tag <tag>", "a tag for finding the task later; can be repeated", addTag)
     .option(
       "--priority <n>",
       "from -100 to 100; each point is worth one minute of waiting",

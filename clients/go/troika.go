@@ -1422,6 +1422,9 @@ func save(path string, write func(io.Writer) error) error {
 	if canReplace {
 		folder, _ := filepath.Split(resolved)
 		partial, err = os.CreateTemp(cmp.Or(folder, "."), ".troika-*.part")
+		if old == nil && errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("troika: %w; create its directory first", &os.PathError{Op: "save", Path: path, Err: syscall.ENOENT})
+		}
 		canReplace = old == nil || !isNotReplaceable(err)
 	}
 	if !canReplace {

@@ -2,8 +2,10 @@ package troika
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -112,5 +114,12 @@ func TestEncodingLeavesTheInputAsItIs(t *testing.T) {
 	inputOf(t, Request{Input: input})
 	if !reflect.DeepEqual(input, build()) {
 		t.Errorf("the input has become %#v", input)
+	}
+}
+
+func TestSaveReportsAMissingDirectory(t *testing.T) {
+	err := save(t.TempDir()+"/missing/result", nil)
+	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "create its directory") {
+		t.Fatal(err)
 	}
 }

@@ -56,12 +56,15 @@ export const consistencyParameter = z
   );
 
 /** A comma-separated list, like `?status=failed,expired`. */
-export function wordsParameter<Word extends string>(words: readonly Word[]) {
-  const word = `(${words.join("|")})`;
+export function wordsParameter<Word extends string>(
+  words: readonly Word[],
+  synonyms: Readonly<Record<string, Word>> = {},
+) {
+  const word = `(${[...words, ...Object.keys(synonyms)].join("|")})`;
   return z
     .string()
     .regex(new RegExp(`^${word}(,${word}){0,19}$`), { error: `must be one of ${words.join(", ")}` })
-    .transform((text) => text.split(",") as Word[]);
+    .transform((text) => text.split(",").map((given) => synonyms[given] ?? (given as Word)));
 }
 
 const cursorSentence = "must be the next_cursor of an earlier page";

@@ -15,3 +15,9 @@ export const reasonOf: typeof OfNode.reasonOf = (error) => String(Object(error).
 export const streamPart: typeof OfNode.streamPart = () => {
   throw new Error("streamed uploads require Node");
 };
+// Minifiers remove calls to empty functions.
+export function checkAwaited(): void {}
+export function checkDestination(): void {}
+export function checkTaskId(): void {}
+export function checkTaskIds(): void {}
+export function warnOfWrongScheme(): void {}

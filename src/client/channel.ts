@@ -10,7 +10,14 @@ import { backoff } from "./backoff.ts";
 import { checkHeaders, encodeBody, notSent } from "./encode.ts";
 import { askedPause, ClientError, hasCode, isUncertain, isUntrusted, unreachable } from "./errors.ts";
 import type { Fallback } from "./fallback.ts";
-import { clusterFetch, describeAddress, isNodeFetch, isWrongLocalScheme, streamPart } from "./node-fetch.ts";
+import {
+  clusterFetch,
+  describeAddress,
+  isNodeFetch,
+  isWrongLocalScheme,
+  streamPart,
+  warnOfWrongScheme,
+} from "./node-fetch.ts";
 import { following } from "./redirects.ts";
 import { SilentHosts } from "./silent-hosts.ts";
 import type { PartBody } from "./stalls.ts";
@@ -282,6 +289,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       const waits_ms = (call.repeat_until ?? 0) - Date.now();
       const is_in_time = Date.now() + pause_ms <= deadline;
       if (!is_in_time && waits_ms <= 0) throw result;
+      warnOfWrongScheme(result);
       call.onTrouble?.(result.message);
       await pause(is_in_time ? pause_ms : Math.min(pause_ms, waits_ms), call.signal);
     }

@@ -12,6 +12,7 @@
 import { isLoopback } from "../api/loopback.ts";
 
 export { connectionFailure, isWrongLocalScheme, reasonOf } from "./connection-errors.ts";
+export { checkAwaited, checkDestination, checkTaskId, checkTaskIds, warnOfWrongScheme } from "./mistakes.ts";
 export { streamPart } from "./part-stream.ts";
 
 interface Dispatcher {

@@ -50,6 +50,7 @@ export interface OpenFile {
  */
 interface NodeModules {
   readonly crypto: { createHash(name: "sha256"): Hash };
+  readonly fs: { statSync(path: string, options: object): { isDirectory(): boolean } | undefined };
   readonly os: { tmpdir(): string };
   readonly path: { dirname(path: string): string; resolve(...paths: string[]): string };
   readonly "fs/promises": {

@@ -1,5 +1,6 @@
 /** Saves a file in Node so that it only appears once it is complete and verified. */
 import { needsNode, type OpenFile, ofNode, sourceOf } from "./node-files.ts";
+import { checkDestination } from "./node-fetch.ts";
 
 /**
  * Errors after which we fall back to writing in place. A file can be writable but not replaceable if it is
@@ -53,6 +54,7 @@ export async function save<Result>(
   isResumable: (error: unknown) => boolean = () => false,
 ): Promise<Result> {
   const { constants, open, rename, rm, stat } = ofNode("fs/promises") ?? needsNode();
+  checkDestination(path);
   const old = await stat(path).catch(() => undefined);
   const unlessNotReplaceable = (error: { readonly code?: unknown }): undefined => {
     if (old === undefined || !NOT_REPLACEABLE.includes(error.code)) throw error;

@@ -5,12 +5,12 @@ import type { BatchItem } from "../api/tasks.ts";
 import { ExactNumber } from "../proofs/exact-numbers.ts";
 import { checkClearSignals, type PublicSignals } from "../proofs/systems/clear-signals.ts";
 import { InvalidField } from "../proofs/systems/system.ts";
-import { encryptText, isRecipient } from "./age.ts";
+import { encryptText, type Identities, isRecipient, parseIdentities as parseKeyFile } from "./age.ts";
 import { clearChecks } from "./clear-checks.ts";
 import { encodeBody, notSent } from "./encode.ts";
 import type { SealedUpload } from "./sealed-files.ts";
 
-export { type Identities, newIdentity, parseIdentities } from "./age.ts";
+export { type Identities, newIdentity } from "./age.ts";
 export { downloadResult, readResult, type SealedFile, type SealedUpload, sealFile } from "./sealed-files.ts";
 
 export interface Sealing {
@@ -118,4 +118,25 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
     ...(named && { files: named }),
     sealed,
   };
+}
+
+/**
+ * Parses the contents of a key file from `troika key` or `age-keygen`.
+ *
+ * @param onSkipped Called for each unsupported key, with a phrase to print after the file's name.
+ * @throws {SyntaxError} If the file is invalid. The message never quotes it.
+ */
+export function parseIdentities(
+  content: string | Uint8Array,
+  onSkipped?: (text: string) => void,
+): Promise<Identities> {
+  return parseKeyFile(content, onSkipped).catch((error: unknown) => {
+    if (!(error instanceof SyntaxError)) throw error;
+    const looksLikePath = typeof content === "string" && /^\S*[./]\S*$/.test(content);
+    throw new SyntaxError(
+      looksLikePath
+        ? "parseIdentities needs the key file's contents, not its path"
+        : `the key file ${error.message}`,
+    );
+  });
 }

@@ -1,6 +1,8 @@
 /** Chooses the path of a submission. */
 import type { OptionWith } from "../api/task-options.ts";
+import { notSent } from "./encode.ts";
 import { ClientError } from "./errors.ts";
+import { checkAwaited } from "./node-fetch.ts";
 
 /** The compiler compares these with the table of options, which the client then need not bundle. */
 const ESSENTIAL_FIELDS = Object.keys({ after: true, sealed: true } satisfies Record<
@@ -14,6 +16,7 @@ export async function submitting<Answer>(
   tasks: readonly unknown[],
   send: (path: string) => Promise<Answer>,
 ): Promise<Answer> {
+  checkAwaited(tasks, notSent);
   const field = ESSENTIAL_FIELDS.find(
     (name) => Array.isArray(tasks) && tasks.some((task) => (Object(task)[name] ?? null) !== null),
   );

@@ -5,6 +5,7 @@ import { type Call, type Channel, pause } from "./channel.ts";
 import { deferred } from "./deferred.ts";
 import { hasCode } from "./errors.ts";
 import { at, json, query } from "./paths.ts";
+import { checkTaskId, checkTaskIds } from "./node-fetch.ts";
 
 /** A task that has ended, or the id of one that does not exist, for example because it was deleted. */
 export type EndedTask = TaskView | { readonly task_id: string; readonly status: "not-found" };
@@ -113,8 +114,10 @@ class ManyWaits {
   }
 
   async #read(task_ids: Iterable<string> | AsyncIterable<string>): Promise<void> {
+    checkTaskIds(task_ids);
     for await (const given of task_ids) {
       if (this.#options.signal.aborted) return;
+      checkTaskId(given);
       const task_id = given.toLowerCase();
       if (this.#awaited.has(task_id)) continue;
       this.#awaited.set(task_id, this.#pollsStarted);

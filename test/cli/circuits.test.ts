@@ -116,7 +116,7 @@ test("submit says that no worker proves the circuit", async () => {
   const task = { circuit: "unproved", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
   const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
   await expect(submit({ ...task, ...target })).rejects.toThrow("is still pending after 0.1 s");
-  expect(print.mock.calls.join("\n")).toMatch(/No pool is active.* pool`/);
+  expect(print.mock.calls.join("\n")).toMatch(/No pool is connected.* pool`/);
 });
 
 test("submit says of a circuit without files that a pool needs a command for it: its log says nothing", async () => {

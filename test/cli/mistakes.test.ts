@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { submit } from "../../cli/commands/submit.ts";
+import { submitEach } from "../../cli/submit/each.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
 
@@ -13,6 +14,7 @@ const directory = mkdtempSync(join(tmpdir(), "troika-mistakes-"));
 let cluster: Cluster;
 beforeAll(async () => {
   writeFileSync(join(directory, "token"), "hunter2");
+  writeFileSync(join(directory, "key.json"), '{"protocol":"groth16","nPublic":1}');
   cluster = await startCluster({ variables: { REPLICAS: "1" } });
   await ready(cluster);
 });
@@ -44,6 +46,15 @@ test.each([
   ["submit join --after left=019b,right=019c", 2, /Repeat it/],
   ["events --after x", 2, /whole number, 0 or greater/],
   [`pool --identity age1${"q".repeat(58)}`, 2, /not its recipient/],
+  ["events --after latest", 2, /requires -f/],
+  ["submit merkle a=1 salt=hunter2", 2, /one JSON object/],
+  [
+    'submit merkle {"leaves":["1"]} --delay 9 --deadline 2020-01-01T00:00:00Z',
+    1,
+    /^--deadline [^_]*delay[^_]*$/,
+  ],
+  ["circuits add age @DIR/key.json", 1, /snarkjs verifying key.*--zkey/],
+  ["circuits add age --gnark DIR/key.json --public a", 1, /snarkjs verifying key.*--zkey/],
   ["tasks failed", 1, /--status failed/],
   ["tasks --status done", 2, /^Invalid value 'done' for --status.*completed/],
   ["tasks --token=hunter2", 2, /TROIKA_TOKEN/],
@@ -104,4 +115,45 @@ test("a wrong argument for --out is reported before the proof is ready", async (
   for (const out of [directory, join(directory, "token")])
     await expect(submit({ ...task, out })).rejects.toThrow("still pending");
   expect(warn.mock.calls).toEqual([[expect.stringContaining("token is a file")]]);
+});
+
+test("a tag with a comma is accepted with a warning", async () => {
+  expect((await run('submit merkle {"leaves":["3"]} --tag a,b --no-wait')).errors).toContain("repeat --tag");
+});
+
+test.each([
+  ["retry --status completed", "can be requeued"],
+  ["cancel --status failed", "can be canceled"],
+  ["delete --status pending", "can be deleted"],
+])("%s explains why nothing matches", async (line, fact) => {
+  expect((await run(line)).errors).toContain(fact);
+});
+
+test("--each blames a flag only if the invalid value came from it", async () => {
+  const log = vi.spyOn(console, "log").mockImplementation(() => {});
+  onTestFinished(() => log.mockRestore());
+  const deadline = "2020-01-01T00:00:00Z";
+  const each = join(directory, "late.jsonl");
+  writeFileSync(each, JSON.stringify({ input: { leaves: ["1"] }, deadline }));
+  const target = { url: cluster.url, state: directory, replicas: undefined, json: false };
+  const options = {
+    ...target,
+    circuit: "merkle",
+    each,
+    input: undefined,
+    wait: false,
+    timeout_ms: undefined,
+  };
+  for (const flags of [{}, { deadline }])
+    await expect(submitEach({ ...options, ...flags })).rejects.toThrow("1 of 1");
+  expect(log.mock.calls.join().match(/\S*deadline/g)).toEqual(["deadline", "--deadline"]);
+});
+
+test("submit advises starting a pool only once", async () => {
+  const log = vi.spyOn(console, "log").mockImplementation(() => {});
+  onTestFinished(() => log.mockRestore());
+  const target = { url: cluster.url, state: directory, replicas: undefined, json: false };
+  const task = { ...target, circuit: "merkle", input: '{"leaves":["4"]}', wait: true, timeout_ms: 100 };
+  await expect(submit(task)).rejects.toThrow("still pending");
+  expect(log.mock.calls.join().match(/Start one/g)).toHaveLength(1);
 });

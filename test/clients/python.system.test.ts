@@ -104,6 +104,12 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     );
   });
 
+  test("a timeout of the wrong type is explained", async () => {
+    await expect(python("import datetime; client.wait_many(timeout=datetime.timedelta(1))")).rejects.toThrow(
+      "timeout must be a number of seconds, not timedelta",
+    );
+  });
+
   test("a list of files is rejected with an example", async () => {
     await expect(python(`client.submit("echo", files=["program.py"])`)).rejects.toThrow(
       "TypeError: files must be a dict",

@@ -76,7 +76,7 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
     [
       "before the end of the delay",
       { delay_ms: 60_000, deadline: "SOON" },
-      /^deadline must be later than the start time/,
+      /^deadline must be later than the end of the task's delay/,
     ],
     ["that is no time", { deadline: "tomorrow" }, /^deadline must be an RFC 3339 time/],
     ["that is a number", { deadline: 1_900_000_000 }, /^deadline must be an RFC 3339 time/],

@@ -1,7 +1,9 @@
 /** Ordinary mistakes with the HTTP API get an error that names the cause and the fix, without quoting private values. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
+import { parseIdentities } from "../../src/client/sealed.ts";
+import { circuitStatement } from "../../src/proofs/systems/circom/statement.ts";
 import { entryOf } from "../support/tokens.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
@@ -132,6 +134,16 @@ test.each<[string, () => Promise<unknown>]>([
   ["but is undefined; await", () => client.tasks.wait(undefined as never)],
   ["pass the task_id field", () => client.tasks.get({} as never)],
   ['like [{"circuit"', () => client.tasks.batch("preimage" as never)],
+  ["is a promise", () => submit(Promise.resolve({}), "solvent")],
+  ["await it first", () => submit({ input: Promise.resolve({}) }, "solvent")],
+  ["needs a list of task IDs", () => client.tasks.waitMany({ items: [] } as never).next()],
+  ["pass each task's task_id", () => client.tasks.waitMany([{ task_id: "a" }] as never).next()],
+  ["contents, not its path", () => parseIdentities("my.key")],
+  ["is a directory", () => client.files.download(crypto.randomUUID(), import.meta.dirname)],
+  [
+    "directory doesn't exist",
+    () => client.files.download(crypto.randomUUID(), `${import.meta.dirname}/missing/a`),
+  ],
   ["remove /dashboard", () => createClient({ url: `${cluster.url}/dashboard`, token: "ops" }).tasks.list()],
   ["createClient({ url })", async () => createClient(cluster.url as never)],
   [
@@ -143,6 +155,48 @@ test.each<[string, () => Promise<unknown>]>([
   ],
 ])("a wrong argument in JavaScript is explained: %s", async (fact, call) => {
   await expect(call()).rejects.toThrow(fact);
+});
+
+test.each(["GET", "DELETE"])(
+  "%s of a file recognizes a task ID, unless the task is hidden",
+  async (method) => {
+    const { task_id } = await submit({ input: {} }, "solvent");
+    const request = `${method} /api/v1/files/${task_id}`;
+    expect(await send(request)).toMatchObject(error("file-not-found", "is a task ID"));
+    expect(await send(request, undefined, "Bearer ann")).toMatchObject(
+      error("file-not-found", "there is no file"),
+    );
+  },
+);
+
+test("a missing Bearer is explained only once", async () => {
+  expect(await send("GET /api/v1/tasks", undefined, PRIVATE)).not.toHaveProperty("http_hint");
+});
+
+test("the status filter accepts the spelling canceled", async () => {
+  const { task_id } = await submit({ input: { n: 1 } }, "solvent");
+  await client.tasks.cancel(task_id);
+  expect(await send("GET /api/v1/tasks?status=failed,canceled")).toMatchObject({ items: [{ task_id }] });
+});
+
+test("a remote server without HTTPS is reported once, before the first retry", async () => {
+  const steps: string[] = [];
+  const warn = vi.spyOn(console, "warn").mockImplementation((text) => steps.push(text));
+  onTestFinished(() => warn.mockRestore());
+  const fetch = async (): Promise<Response> => {
+    if (steps.push("request") > 3) return Response.json({ items: [] });
+    throw new TypeError("fetch failed", { cause: { code: "ERR_SSL_WRONG_VERSION_NUMBER" } });
+  };
+  await createClient({ url: "https://troika.invalid", fetch }).tasks.list();
+  expect(steps).toEqual(["request", expect.stringContaining("HTTPS. Check the port"), "request", "request"]);
+});
+
+test.each([
+  [{ P: 1 }, 'has "P"; names are case-sensitive'],
+  [{}, "inline"],
+])("the public input that is missing from %j is explained", (input, fact) => {
+  const circuit = { signals: [{ name: "p", from: "input", count: 1 }], artifacts: {} };
+  expect(() => circuitStatement(circuit as never, 97n, { input, context: "1" } as never)).toThrow(fact);
 });
 
 async function withWorker(run: () => Promise<void>): Promise<void> {

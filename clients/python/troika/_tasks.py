@@ -53,7 +53,10 @@ def path_of(task_id: str) -> str:
 
 
 def deadline_after(timeout: float | None) -> float:
-    return math.inf if timeout is None else time.monotonic() + timeout
+    try:
+        return math.inf if timeout is None else time.monotonic() + timeout
+    except TypeError:
+        raise TypeError(f"timeout must be a number of seconds, not {type(timeout).__name__}") from None
 
 
 def grace_of(timeout: float | None) -> float:

@@ -167,7 +167,7 @@ function deadlineError({ deadline, delay_ms = 0 }: Options): FieldError | undefi
   if (deadline === undefined || Date.now() + delay_ms < deadline) return undefined;
   const detail =
     delay_ms > 0
-      ? "deadline must be later than the start time that delay_ms sets"
+      ? "deadline must be later than the end of the task's delay"
       : "deadline must be in the future";
   return { pointer: "/deadline", detail };
 }

@@ -81,8 +81,7 @@ async function hashesOf(request: Request): Promise<Result<Hashes>> {
     return { ok: false, problem: { ...missing, http_hint: HEADER_HINT } };
   }
   const [, token] = /^Bearer +([\x21-\x7e]{1,512}) *$/i.exec(header) ?? [];
-  if (token === undefined)
-    return { ok: false, problem: { ...unauthorized(headerMistake(header)), http_hint: HEADER_HINT } };
+  if (token === undefined) return { ok: false, problem: unauthorized(headerMistake(header)) };
   return {
     ok: true,
     value: [await sha256Hex(hashedText(token, false)), await sha256Hex(hashedText(token, true))],

@@ -11,6 +11,7 @@ import { storeOf } from "../file-store.ts";
 import { json, NO_CONTENT } from "../reply.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { clientKey, propose, readHeaders, refusal } from "./requests.ts";
+import { explainUnknownFile } from "./unknown-file.ts";
 
 const NAMED_CIRCUITS_MAX = 10;
 
@@ -83,6 +84,8 @@ export const fileRemovalRoutes: readonly Route[] = [
       if (!fileId.safeParse(file_id).success) return refusal(fileNotFound(file_id));
       const deleted = await propose(context, { type: "delete-file", file_id }, "done");
       if (deleted.ok) return NO_CONTENT;
+      if (deleted.problem.code === "file-not-found")
+        return explainUnknownFile(context, file_id, deleted.problem);
       if (deleted.problem.code !== "file-in-use") return deleted.problem;
       const read = await context.cluster.read({ type: "file-view", file_id }, "linearizable");
       return read.ok && read.value.result ? inUse(read.value.result) : deleted.problem;

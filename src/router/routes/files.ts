@@ -39,6 +39,7 @@ import { retentionOf } from "../retention.ts";
 import { createRoute, READ_PROBLEMS, type RequestContext, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { fileRemovalRoutes } from "./file-removal.ts";
 import { clientKey, propose, refusal } from "./requests.ts";
+import { explainUnknownFile } from "./unknown-file.ts";
 
 const BYTES_TYPE = "application/octet-stream";
 const rawBytes = z.string().meta({ contentMediaType: BYTES_TYPE });
@@ -68,7 +69,8 @@ export async function findFile(
   if (!read.ok) return read;
   // A replica that runs an older release returns no result for this query.
   const file = read.value.result;
-  return file ? { ok: true, value: { store: store.value, file } } : unknown;
+  if (file) return { ok: true, value: { store: store.value, file } };
+  return { ok: false, problem: await explainUnknownFile(context, file_id, unknown.problem) };
 }
 
 /**

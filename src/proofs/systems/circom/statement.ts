@@ -125,9 +125,13 @@ function unrounded(values: unknown, field = "input"): unknown {
  */
 function whyMissing(field: string, input: unknown): string {
   const name = rootOf(field.slice("input.".length));
+  const miscased = Object.keys(Object(input)).find(
+    (key) => key !== name && key.toLowerCase() === name.toLowerCase(),
+  );
+  if (miscased !== undefined) return `is missing, but the input has "${miscased}"; names are case-sensitive`;
   return Object.hasOwn(Object(Object(input).input), name)
     ? `is missing, because the signals are wrapped in "input" twice; remove one wrapper, so that the request is {"input":{"${name}":…}}`
-    : "is missing: it is a public input of the circuit";
+    : "is missing: it is a public input of the circuit, so it must be sent inline";
 }
 
 /**

@@ -1,0 +1,45 @@
+/** Explains common mistakes in calls to the client. Browser bundles omit these checks to stay small. */
+import { connectionFailure } from "./connection-errors.ts";
+import { ofNode } from "./node-files.ts";
+
+/** A promise is serialized as `{}`, which an external circuit would accept as its input. */
+export function checkAwaited(tasks: readonly unknown[], errorOf: (message: string) => Error): void {
+  if (
+    Array.isArray(tasks) &&
+    tasks.some((task) => task instanceof Promise || Object(task).input instanceof Promise)
+  )
+    throw errorOf("the task or its input is a promise; await it first");
+}
+
+export function checkTaskIds(ids: unknown): void {
+  if (!(Symbol.iterator in Object(ids) || Symbol.asyncIterator in Object(ids)))
+    throw new TypeError("waitMany needs a list of task IDs, such as the task_id of each item in a batch");
+}
+
+export function checkTaskId(id: unknown): void {
+  if (typeof id !== "string")
+    throw new TypeError(
+      "waitMany received an ID that isn't a string; pass each task's task_id, and skip rejected batch items",
+    );
+}
+
+/** Fails before the download starts, with the same `code` that opening the file would produce. */
+export function checkDestination(path: string): void {
+  const fs = ofNode("fs");
+  if (fs === undefined || typeof path !== "string") return;
+  const stat = (target: string) => fs.statSync(target, { throwIfNoEntry: false });
+  const failure = (code: string, reason: string): Error =>
+    Object.assign(new Error(`can't save to ${path}, because ${reason}`), { code, path, syscall: "open" });
+  if (stat(path)?.isDirectory()) throw failure("EISDIR", "it is a directory; add a file name");
+  if (stat(ofNode("path")?.dirname(path) ?? ".") === undefined)
+    throw failure("ENOENT", "its directory doesn't exist");
+}
+
+const warned = new Set<string>();
+
+/** We keep retrying, in case a network's login page is responding, but a wrong address is far more likely. */
+export function warnOfWrongScheme({ cause, message }: Error): void {
+  if (connectionFailure(cause) !== "not-https" || warned.has(message)) return;
+  warned.add(message);
+  console.warn(`troika: ${message}. Retrying in case this is temporary.`);
+}
