@@ -9,17 +9,18 @@ import { printable } from "../src/telemetry/printable.ts";
 import { resolveSynonyms } from "./commands/synonyms.ts";
 import { createPoolProgram, createProgram, run, usageOf } from "./program.ts";
 
-// npm runs a script in the root of the clone, but files are named relative to the directory of the caller.
+// npm runs scripts from the repository root, but the user's paths are relative to where they ran npm.
 const { INIT_CWD } = process.env;
 if (INIT_CWD && process.cwd() === INSTALLATION) process.chdir(INIT_CWD);
 
-// This process is ours, so the setting can also reach downloads, buckets and proxies. A longer one of the user stays.
+// We own this process, so set the timeout globally to cover downloads, buckets and proxies too. Keep the
+// user's value if it is longer.
 setDefaultAutoSelectFamilyAttemptTimeout(
   Math.max(getDefaultAutoSelectFamilyAttemptTimeout(), DISTANT_CONNECTION.autoSelectFamilyAttemptTimeout),
 );
 
 const is_only_pool = manifest.name === "troika-pool" || process.argv[1]?.endsWith("/troika-pool.js");
-// A manifest that was written for the image of the whole package names the command.
+// Skip a leading `pool`, which deployment manifests written for the full package's image still pass.
 const typed = process.argv.slice(is_only_pool && process.argv[2] === "pool" ? 3 : 2);
 const argv = is_only_pool ? typed : await resolveSynonyms(typed);
 const program = await (is_only_pool ? createPoolProgram() : createProgram(argv[0]));
@@ -28,7 +29,7 @@ try {
   process.exitCode = 0;
 } catch (error) {
   if (!(error instanceof Problem)) throw error;
-  // Further lines are indented, so that none passes for a message of its own.
+  // Indent continuation lines, so that they can't be mistaken for separate messages.
   console.error(`troika: ${error.message.split("\n").map(printable).join("\n  ")}`);
   if (error instanceof UsageProblem) console.error(`\n${usageOf(program, argv)}`);
   process.exitCode = error.exitCode;

@@ -1,4 +1,7 @@
-/** The list of commands. Each is defined beside its handler, and only the one that is called is loaded, because loading takes most of a short command's time. */
+/**
+ * The list of commands. Each is defined next to its handler and loaded on demand, because module loading
+ * dominates the run time of a short command.
+ */
 import { join } from "node:path";
 import { Command, CommanderError, Option } from "commander";
 import { ARCHIVED, INSTALLATION } from "../process/installation.ts";
@@ -13,7 +16,7 @@ import { releaseUploads } from "./connection/uploads.ts";
 type Definition = (command: Command) => void;
 type Entry = readonly [description: string, load: () => Promise<Definition>];
 
-/** These need only the list. */
+/** Top-level flags that work without loading any command. */
 const OWN_FLAGS = ["-h", "--help", "-V", "--version"];
 
 const NEED_WRANGLER = ["start", "demo", "init", "deploy"];
@@ -131,7 +134,10 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   },
 };
 
-/** Every switch has both forms, `--json` and `--no-json`, and is never undefined. */
+/**
+ * Gives every boolean flag its opposite, such as `--no-json` for `--json`, and a default so that it is never
+ * undefined.
+ */
 function completeSwitches(command: Command): void {
   for (const option of [...command.options]) {
     if (!option.isBoolean() && !option.negate) continue;
@@ -143,7 +149,10 @@ function completeSwitches(command: Command): void {
   command.commands.forEach(completeSwitches);
 }
 
-/** @param called how the user calls the command */
+/**
+ * Appends examples to a command's help.
+ * @param called The command as the user types it, such as `troika submit`.
+ */
 function addExamples(command: Command, called: string, examples: readonly string[] = []): void {
   if (examples.length === 0) return;
   command.addHelpText("after", `\nExamples:${examples.map((words) => `\n  ${called} ${words}`).join("")}`);
@@ -155,7 +164,9 @@ function pointToPackage(name: string): never {
   );
 }
 
-/** Unlike a write to the stream, `console` ignores a closed pipe, as in `troika --help | head`. */
+/**
+ * Prints through `console`, which unlike a direct write ignores a closed pipe, as in `troika --help | head`.
+ */
 function writeOut(text: string): void {
   console.log(text.replace(/\n$/, ""));
 }
@@ -168,7 +179,7 @@ function emptyProgram(name: string): Command {
     .exitOverride();
 }
 
-/** The program of the package `troika-pool` is the command `pool` alone. */
+/** Creates the CLI of the `troika-pool` package, which consists of just the `pool` command. */
 export async function createPoolProgram(): Promise<Command> {
   const [description, load] = POOL;
   const program = emptyProgram("troika-pool").description(description);
@@ -178,7 +189,10 @@ export async function createPoolProgram(): Promise<Command> {
   return program;
 }
 
-/** The program with the command `only`. If there is no such command, it has all, for help and suggestions. */
+/**
+ * Creates the CLI with just the command `only`. If there is no such command, includes all of them for help
+ * and suggestions.
+ */
 export async function createProgram(only = ""): Promise<Command> {
   const program = emptyProgram("troika")
     .description("A highly available job queue for zero-knowledge proofs")
@@ -200,7 +214,10 @@ export async function createProgram(only = ""): Promise<Command> {
   return program;
 }
 
-/** Flags may stand before a verb, as in `circuits --url URL add`. Commander would not hand them to it. */
+/**
+ * Moves the subcommand ahead of any flags, as in `circuits --url URL add`. Commander otherwise wouldn't pass
+ * them to it.
+ */
 function verbFirst(program: Command, argv: readonly string[]): readonly string[] {
   const verbs = program.commands.find((command) => command.name() === argv[0])?.commands ?? [];
   const withValue = verbs.flatMap(({ options }) => options.filter(({ required }) => required));
@@ -225,13 +242,16 @@ function calledBy(program: Command, argv: readonly string[]): { called: Command;
   return { called, words };
 }
 
-/** Two lines about the command that `argv` calls. Its whole help would hide the error above them. */
+/** Returns a two-line usage summary for the invoked command. The full help would bury the error above it. */
 export function usageOf(program: Command, argv: readonly string[]): string {
   const { called, words } = calledBy(program, argv);
   return `usage: ${words.join(" ")} ${called.usage()}\nAdd --help for more.`;
 }
 
-/** @throws {Problem} for every expected failure, a {@link UsageProblem} for wrong arguments */
+/**
+ * Parses the arguments and runs the command.
+ * @throws {Problem} For any expected failure, or a {@link UsageProblem} for invalid arguments.
+ */
 export async function run(program: Command, argv: readonly string[]): Promise<void> {
   try {
     await program.parseAsync(verbFirst(program, argv), { from: "user" });

@@ -10,8 +10,9 @@ const inClone = has("./main.ts");
 const main = inClone ? "./main.ts" : "../dist/package/cli/main.js";
 
 /**
- * Stripping types and compiling take most of a command's time. The cache cuts that time from 1.7 s of CPU to 0.8 s.
- * Node runs what it finds there, so it gets no folder that another user, such as a service, has created or can write.
+ * Enables Node's compile cache. Type stripping and compilation dominate a command's CPU time, and the cache
+ * cuts it from 1.7 s to 0.8 s. Node executes the cached code, so we skip it if another user, such as a
+ * service, owns or can write to the directory.
  */
 function enableOwnCompileCache() {
   const folder = join(tmpdir(), `node-compile-cache-${process.getuid?.() ?? ""}`);

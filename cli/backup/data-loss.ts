@@ -1,6 +1,9 @@
 /**
- * Decides whether the cluster still has the data of the last backup. The signs that it doesn't are another founding, a forgotten report,
- * a shorter log, a newer record at an old log index, and lower counts in the history of work.
+ * Detects whether the cluster has lost data since the last backup.
+ *
+ * Any of these indicates a loss: the cluster has a different `founding_id`, it no longer remembers our last
+ * backup report, its log is shorter, an old log index now has a newer record, or its historical task counts
+ * have dropped.
  */
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -13,12 +16,18 @@ import { backupWith, hasGenerationOf } from "./generations.ts";
 import type { LastBackup } from "./last-backup.ts";
 import { WorkCounts } from "./work-counts.ts";
 
-/** The installer gives the cluster of a rehearsed restore an ID with this prefix, so that any machine recognizes it. */
+/**
+ * The cluster ID prefix that the installer uses for a restore rehearsal, so that any machine can recognize
+ * one.
+ */
 export const REHEARSAL_PREFIX = "troika-rehearsal-";
 const ROLLED_BACK = "the cluster was rolled back to an earlier state";
 
 export interface Next extends Contents {
-  /** It lacks work that the last backup has counted, or has a newer record at a log index which that backup covers. */
+  /**
+   * Whether the history has diverged from the last backup: tasks that it counted are missing, or a log index
+   * that it covers now has a newer record.
+   */
   readonly has_forked: boolean;
 }
 
@@ -51,23 +60,30 @@ export async function scanNext(lines: AsyncIterable<string>, last: LastBackup | 
   return { ...contents, has_forked };
 }
 
-/** Whether a later backup is of another founding, or of a cluster that was rolled back. */
+/**
+ * Checks whether a later backup may be missing data from `earlier`, because the cluster was bootstrapped
+ * again or rolled back in between.
+ */
 export async function lacksDataOf(earlier: LastBackup, { founding_id, path }: LastBackup): Promise<boolean> {
   if (path === undefined || founding_id !== earlier.founding_id) return true;
   return (await scanNext(linesIn(path), earlier)).has_forked;
 }
 
-/** A report follows its export in the log. So a cluster that still knows the report has had all of that backup's data. */
+/**
+ * Checks whether the cluster has forgotten our last backup report. A report is appended to the log after its
+ * export is taken, so a cluster that remembers the report can't have lost that backup's data.
+ */
 function hasForgotten({ reported }: Origin, { folder_id, reported_ms }: FolderSettings): boolean {
   if (reported_ms === undefined) return false;
   const later = reported.filter(({ time }) => time >= reported_ms);
-  // The reports of many other folders push ours out.
+  // The cluster retains a limited number of reports, so those from other directories may have evicted ours.
   return later.length < BACKUP_REPORTS_MAX && !later.some((report) => report.folder_id === folder_id);
 }
 
 /**
- * Returns why the last backup must be held, or undefined if it may expire.
- * @throws {Problem} for another cluster. After a disaster, the address may lead to an empty cluster, whose backup must not become the latest.
+ * Returns the reason to hold the last backup (exempt it from expiry), or undefined if it may expire.
+ * @throws {Problem} If the export comes from a different cluster. After a disaster, the address may point to
+ *   an empty cluster, whose backup must not become the latest.
  */
 export async function reasonToHold(
   folder: string,
@@ -97,7 +113,8 @@ export async function reasonToHold(
     );
   }
   if (state.type === "damaged") return "its export or manifest is damaged";
-  // If the cluster's release reports no founding either, holding would repeat with every backup until the disk is full.
+  // Don't hold it if the cluster is too old to report a `founding_id`. We would otherwise hold every backup
+  // until the disk was full.
   if (founding_id === undefined && origin.founding_id !== undefined)
     return "it doesn't record which cluster it came from";
   return next.has_forked || hasForgotten(origin, settings) ? ROLLED_BACK : undefined;

@@ -8,12 +8,12 @@ import { HostNeedsSpace, hostReserveIn } from "./host-reserve.ts";
 import type { LastBackup } from "./last-backup.ts";
 import { TRASH } from "./scratch.ts";
 
-/** The manifest, the settings and the growth of directories need some blocks too. */
+/** Extra blocks for the manifest, the settings file and directory growth. */
 const OVERHEAD_BLOCKS = 16;
 
 export function isDiskFull(error: unknown): boolean {
   const { code, errno } = error as NodeJS.ErrnoException;
-  // Node has no name for the error of a quota, which is 122 on Linux.
+  // Node doesn't map the quota error to a code, so also check its Linux errno, 122.
   return code === "ENOSPC" || code === "EDQUOT" || errno === -122;
 }
 
@@ -37,7 +37,10 @@ export function fits(folder: string, bytes: number): boolean {
   return bytes <= bavail * bsize;
 }
 
-/** Returns a function that counts the bytes freed by deleting a path after all those it was called with before. A file counts with its last hard link. */
+/**
+ * Returns a function that computes how many bytes deleting a path would free, assuming that the paths from
+ * earlier calls are deleted too. A file's size is counted only when its last hard link is reached.
+ */
 export function deletionCounter(): (path: string) => number {
   const links = new Map<bigint, bigint>();
   return function freedBy(path: string): number {

@@ -1,4 +1,4 @@
-/** Downloads the files that a backup lacks through the API. */
+/** Downloads a backup's missing files through the API. */
 
 import { createHash } from "node:crypto";
 import { lstatSync } from "node:fs";
@@ -13,14 +13,17 @@ import { moveAside } from "./foreign-entries.ts";
 import { isFolder } from "./hard-links.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 
-/** Why a backup lacks a file: the cluster has deleted it since the export, or the store has lost or changed its bytes. */
+/**
+ * Why a file is missing from a backup: the cluster deleted it after the export, or the file store lost or
+ * corrupted it.
+ */
 export type Absence = "deleted" | "lost" | "damaged";
 
 const PROBES_MAX = 5;
 const LARGE_BYTES = 2 ** 24;
 const RETRY_MS = 2_000;
 
-/** Splits the bytes into the file's parts. Returns their SHA-256. */
+/** Writes a download to disk as one file per part, and returns the SHA-256 of the entire download. */
 async function writeParts(
   folder: string,
   file: FileRecord,
@@ -53,7 +56,10 @@ async function writeParts(
   return hash.digest("hex");
 }
 
-/** The new parts go beside the old ones. After a server was rolled back, the last backup may need other parts of the same file. */
+/**
+ * Moves downloaded parts into the file's directory, keeping any other parts there. After a server rollback,
+ * the last backup may need different parts of the same file.
+ */
 async function moveIn(partial: string, destination: string): Promise<void> {
   const prefix = join(dirname(destination), "moved");
   if (!isFolder(destination)) {
@@ -68,14 +74,14 @@ async function moveIn(partial: string, destination: string): Promise<void> {
   await flush(destination);
 }
 
-/** Tells a file that cannot be read from a store or a cluster that is down. */
+/** Probes a few other files, to distinguish one unreadable file from an outage of the store or cluster. */
 async function servesOthers(
   client: Client,
   files: readonly FileRecord[],
   failed: FileRecord,
 ): Promise<boolean> {
   const others = files.filter((file) => file !== failed && file.bytes > 0);
-  // The files are in the order of their age, and damage often hits neighbors.
+  // Spread the probes out, because the files are sorted by age and corruption often affects adjacent ones.
   const step = Math.ceil(others.length / PROBES_MAX);
   const done = new AbortController();
   const probes = others
@@ -91,12 +97,18 @@ async function servesOthers(
 
 export interface Target {
   readonly folder: string;
-  /** It is on the same file system. */
+  /** The directory for partial downloads. It must be on the same file system as the destination. */
   readonly scratch: string;
   readonly requireSpace: RequireSpace;
-  /** Collects the ids of the files whose hash this run has seen, so that a second export does not have them read again. */
+  /**
+   * The IDs of the files that this run has already verified, so that we don't hash them again for a second
+   * export.
+   */
   readonly intact: Set<string>;
-  /** Is called before a damaged copy is replaced by that in `scratch`, because no later run would notice the damage. */
+  /**
+   * Called before a damaged copy is replaced with the download in `scratch`. This is the only chance to
+   * repair earlier backups, because later runs won't see the damage.
+   */
   readonly onRepair: (file: FileRecord) => Promise<void>;
 }
 
@@ -128,8 +140,9 @@ async function download(
 }
 
 /**
- * Downloads the files that are missing or damaged in the folder. A file enters it only with the right hash.
- * @returns the files that couldn't be downloaded, by id
+ * Downloads the files that are missing or damaged in the target directory. Each file's hash is verified
+ * before it is moved into place.
+ * @returns The reason for each file that couldn't be downloaded, keyed by file ID.
  */
 export async function downloadFiles(
   client: Client,
@@ -149,7 +162,7 @@ export async function downloadFiles(
     );
   });
   const lacking = files.filter(isNeeded);
-  // Downloads that can't all fit would only use up space that uploads need.
+  // Fail early if the files won't all fit. A partial backup would only take space that uploads need.
   requireSpace(lacking.reduce((sum, { bytes }) => sum + bytes, 0));
   const absent = new Map<string, Absence>();
   await transferEach("Downloading files", lacking, async (file, transfer) => {
@@ -157,7 +170,8 @@ export async function downloadFiles(
       if (!(error instanceof ClientError && error.retryable && (await servesOthers(client, files, file))))
         throw error;
     }
-    // The probes wait for the end of an outage. A large file waits itself, because it would have to begin again.
+    // Small files give up quickly and let the probes wait out an outage. Large files keep retrying, because
+    // giving up would restart the download from the beginning.
     const options = { ...transfer, ...(file.bytes <= LARGE_BYTES && { retry_for_ms: RETRY_MS }) };
     const attempt = () => download(client, file, damaged.has(file), target, options);
     const absence = await attempt()

@@ -1,4 +1,4 @@
-/** `export`: the data of a cluster as a file of JSON lines. */
+/** `troika export`: saves a cluster's data as a JSON Lines file. */
 import { randomUUID } from "node:crypto";
 import { createWriteStream, renameSync, rmSync } from "node:fs";
 import { stat } from "node:fs/promises";
@@ -15,7 +15,10 @@ import { megabytes, withProgress } from "../terminal/progress.ts";
 import { isPipe } from "./export-file.ts";
 import type { RequireSpace } from "./host-reserve.ts";
 
-/** An export that fails leaves the earlier one as it was. Only the user can read the file: it contains private inputs. */
+/**
+ * Writes an export to a file, a pipe or stdout. A file is replaced atomically, so a failure leaves the
+ * previous export intact. Only its owner can read it, because it contains private inputs.
+ */
 export async function saveLines(
   file: string,
   lines: AsyncIterable<string>,
@@ -44,14 +47,17 @@ export async function saveLines(
 
 type ExportFlags = TargetFlags & { readonly stale: boolean };
 
-/** What the cluster says of itself beside its export. */
+/** Metadata about the cluster, taken from the export's response headers. */
 export interface Origin {
-  /** The leader's clock dates a backup, so that all machines that share a folder count the same days. Release 0.7.0 does not show it. */
+  /**
+   * The backup's timestamp. It comes from the leader's clock, so that machines sharing a backup directory
+   * agree on the date. Release 0.7.0 doesn't report that time.
+   */
   readonly created_at: string;
   readonly founding_id: string | undefined;
-  /** The export from which it was restored. */
+  /** The ID of the export that the cluster was restored from, if any. */
   readonly imported: string | undefined;
-  /** The backups that were reported to it, newest first. */
+  /** The backups that have been reported to the cluster, newest first. */
   readonly reported: readonly { readonly folder_id: string; readonly time: number }[];
 }
 
@@ -103,7 +109,7 @@ export async function exportTo(file: string, flags: ExportFlags): Promise<void> 
   const { lines, bytes } = await orProblem(
     "The export failed",
     fetchExport(flags, (lines) => saveLines(file, lines)).catch((error: unknown) => {
-      // The error's own path is that of a temporary file.
+      // Report the user's path, since the original error refers to our temporary file.
       throw isSystemError(error) && error.syscall === "open"
         ? new Problem(sentence(describeWriteError(error, file)))
         : error;

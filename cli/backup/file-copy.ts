@@ -1,4 +1,7 @@
-/** The copy of the file store in a backup. It has the layout of the bucket, so a restore copies it back as it is. */
+/**
+ * Maintains a backup's copy of the file store. The copy has the same layout as the bucket, so it can be
+ * restored unchanged.
+ */
 
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -20,15 +23,19 @@ const CONCURRENT_FILES = 4;
 const YIELD_MS = 50;
 export const SMALL_BYTES = 2 ** 18;
 export const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
-/** A part's number and its random tag. rclone adds a suffix while it is copying. */
+/**
+ * Matches a part's file name: its number and a random tag, plus the suffix that rclone adds while copying.
+ */
 const PART = /^\d+\.[0-9a-f]{16}(?:\.\w+\.partial)?$/;
 
 /**
- * rclone prints its own errors. Its exit code decides nothing, because it also fails for an object that the cluster deletes during
- * the copy: {@link requireCopied} judges the result.
+ * Copies the bucket's files with rclone, which prints its own errors. We ignore its exit code, because it
+ * also fails when the cluster deletes an object during the copy. {@link requireCopied} checks the result
+ * instead.
  */
 export async function copyFiles(from: string, folder: string, requireSpace: RequireSpace): Promise<void> {
-  // Objects never change, and the backup checks their hashes afterwards. One that is truncated in the store must not replace a good copy.
+  // Skip existing files, so that an object that was truncated in the store can't overwrite a good copy.
+  // Objects are immutable, and the backup verifies their hashes afterward.
   const rclone = spawn("rclone", ["copy", "--ignore-existing", "--", from, folder], {
     stdio: ["ignore", 2, 2],
   });
@@ -54,14 +61,17 @@ export function partPath(folder: string, file: FileRecord, part: number): string
 
 let yielded_at = 0;
 
-/** Small files are handled with synchronous calls, which cost a fraction of the others. This lets timers and sockets run between them. */
+/**
+ * Yields to the event loop at most once every YIELD_MS. We use synchronous I/O for small files because it is
+ * much cheaper, but it would otherwise starve timers and sockets.
+ */
 export async function yieldSometimes(): Promise<void> {
   if (performance.now() - yielded_at < YIELD_MS) return;
   await setImmediate();
   yielded_at = performance.now();
 }
 
-/** Returns undefined if there is no such part. */
+/** Returns a part's size on disk, or undefined if it doesn't exist. */
 export function sizeOf(path: string): number | undefined {
   try {
     const stats = statSync(path);
@@ -74,12 +84,13 @@ export function sizeOf(path: string): number | undefined {
 
 export type Flaw = "missing" | "cut" | "damaged";
 
-/** `backup --verify --json` prints a flaw as it is. Text for people uses this. */
+/** Rewords a defect for human-readable output. `backup --verify --json` prints the raw value. */
 export const flawText = (flaw: string): string => flaw.replace(/\bcut\b/, "truncated");
 
 /**
- * Compares a copy with its record. A copy that may not be read is an error, because it may be intact.
- * @param onPart gets the bytes of each part
+ * Checks a file's copy against the size and hash in its record, and returns the defect, if any. Permission
+ * errors are thrown, because the copy may still be intact.
+ * @param onPart Called with the contents of each part.
  */
 export async function flawOf(
   folder: string,
@@ -101,7 +112,7 @@ export async function flawOf(
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT") return "missing";
-    // A disk reports a bad block in this way.
+    // EIO is how a disk reports a bad block.
     if (code === "EIO") return "damaged";
     throw error;
   }
@@ -109,13 +120,16 @@ export async function flawOf(
 }
 
 export interface Transfer {
-  /** Aborts when another file has failed. */
+  /** Aborted when another file's transfer fails. */
   readonly signal: AbortSignal;
   readonly count: (bytes: number) => void;
   readonly onTrouble: (reason: string) => void;
 }
 
-/** Transfers a few files at once, with one progress line. Rejects with the first failure, after all transfers have ended. */
+/**
+ * Transfers files with limited concurrency and a single progress line. If one fails, waits for the others to
+ * stop and rejects with the first error.
+ */
 export async function transferEach<Item extends { readonly bytes: number }>(
   what: string,
   files: readonly Item[],
@@ -164,12 +178,16 @@ export async function isServed(
   }
 }
 
-/** The disk may be full, because rclone's exit code does not say why it has failed. */
+/**
+ * Thrown when rclone didn't copy a file. Its exit code doesn't tell us why, so callers assume that the disk
+ * may be full.
+ */
 export class NotCopied extends Problem {}
 
 /**
- * Syncs what rclone has copied, which rclone does not do. A busy cluster deletes some files between export and copy.
- * @throws {NotCopied} if the copy lacks a file that the cluster still serves
+ * Checks that rclone copied every file, and fsyncs the copies, which rclone doesn't do. Files that the
+ * cluster has deleted since the export may be missing.
+ * @throws {NotCopied} If a file is missing although the cluster still serves it.
  */
 export async function requireCopied(
   client: Client,
@@ -181,7 +199,7 @@ export async function requireCopied(
     const paths = file.parts.map((_, part) => partPath(folder, file, part));
     const gap = paths.findIndex((path) => sizeOf(path) === undefined);
     if (gap < 0) for (const path of [...paths, ...new Set(paths.map(dirname))]) await flush(path);
-    // The download judges a file that cannot be read.
+    // If the cluster can't read the file, leave it for the download step to handle.
     else if (await isServed(client, file.file_id, gap * file.part_bytes).catch(() => false))
       throw new NotCopied(`The backup failed: file ${file.file_id} was not copied. ${advice}`);
   }
@@ -189,12 +207,15 @@ export async function requireCopied(
 
 export const isPart = (entry: Dirent): boolean => entry.isFile() && PART.test(entry.name);
 
-/** Entries with other names are never ours. */
+/** Lists the file IDs in a directory. Entries that aren't named with a UUID are never ours. */
 export async function fileIdsIn(folder: string): Promise<readonly string[]> {
   return (await readdir(folder)).filter((name) => UUID.test(name));
 }
 
-/** Other programs name things with UUIDs too, so this deletes only parts, and the directory only if it contained nothing else. */
+/**
+ * Deletes a file's parts, and its directory if nothing else is in it. We don't delete recursively, because
+ * other programs also use UUIDs as names.
+ */
 function removeParts(path: string): void {
   if (!lstatSync(path, { throwIfNoEntry: false })?.isDirectory()) return;
   const entries = readdirSync(path, { withFileTypes: true });
@@ -220,7 +241,7 @@ export async function removeOtherFiles(
   }
 }
 
-/** Follows no link. */
+/** Deletes a path recursively, without following symlinks. */
 export async function removeTree(path: string): Promise<void> {
   await yieldSometimes();
   rmSync(path, { recursive: true, force: true });

@@ -8,19 +8,24 @@ import { replaceFile } from "./replace-file.ts";
 export const SETTINGS = "backup.settings.json";
 
 const settingsFile = z.object({
-  /** Absent in a folder of an older release, until `--keep` is given. */
+  /** The retention period. A directory created by an older release has none until `--keep` is passed. */
   keep_days: z.int().min(0).optional(),
-  /** No backup has been completed yet, so the files in the folder are leftovers. */
+  /**
+   * Set until the first backup completes. Any files in the directory are then leftovers from a failed run.
+   */
   is_new: z.literal(true).optional(),
-  /** The cluster knows the folder by this id. */
+  /** Identifies this directory in backup reports to the cluster. */
   folder_id: z.uuid().optional(),
-  /** The log's time in the last export whose report the cluster has confirmed. */
+  /** The `applied_time` of the last export that we successfully reported to the cluster. */
   reported_ms: z.number().optional(),
 });
 
 export type FolderSettings = z.output<typeof settingsFile>;
 
-/** Returns undefined if the file is missing or damaged. One that belongs to another user may be intact, so that is an error. */
+/**
+ * Reads the settings, or returns undefined if the file is missing or damaged. Permission errors are thrown,
+ * because a file owned by another user may be intact.
+ */
 export function parseSettings(folder: string): FolderSettings | undefined {
   try {
     return settingsFile.parse(JSON.parse(readFileSync(join(folder, SETTINGS), "utf8").trim()));

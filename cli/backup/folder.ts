@@ -103,7 +103,7 @@ interface Run extends Workspace {
 interface Collected {
   readonly next: Next;
   readonly origin: Origin;
-  /** Whether the last backup has been held. */
+  /** Whether the last backup was set aside because the cluster may have lost its data. */
   readonly is_held: boolean;
   readonly absent: ReadonlyMap<string, Absence>;
 }
@@ -131,13 +131,16 @@ async function begin(workspace: Workspace, flags: BackupFlags): Promise<Run> {
   return { ...workspace, flags, last, is_new, target, settings };
 }
 
-/** What a failed run has downloaded is kept for the next one, but only while the cluster still has those files. */
+/**
+ * Deletes the files that neither the last backup nor `next` needs. This keeps a failed run's downloads for
+ * reuse only as long as the cluster still has those files.
+ */
 function removeLeftovers({ last, target, requireLease }: Run, next?: Next): Promise<void> {
   const needed = [...(last?.file_ids ?? []), ...(next ? idsOf(next) : [])];
   return removeOtherFiles(target.folder, needed, requireLease);
 }
 
-/** Returns whether the last backup is now held. */
+/** Sets the last backup aside if the cluster may have lost its data, and returns whether it did so. */
 async function holdLastIfLost(run: Run, next: Next, origin: Origin): Promise<boolean> {
   const { folder, last, settings } = run;
   if (last === undefined) return false;
@@ -160,10 +163,11 @@ async function collect(run: Run): Promise<Collected> {
       saveLines(file, lines, target.requireSpace),
     );
     const next = await scanNext(linesIn(file), last);
-    // This comes before the downloads, which may fail: the signs of data loss can fade before a later run succeeds.
+    // Check before downloading, which may fail. The evidence of data loss could be gone by the time a later
+    // run succeeds.
     is_held ||= await holdLastIfLost(run, next, origin);
     await copy();
-    // Leftovers go before the downloads too, because they may be what fills the disk.
+    // Also delete leftovers before downloading, because they may be what is filling the disk.
     await removeLeftovers(run, next);
     if (flags.filesFrom) await requireCopied(client, target.folder, next.files);
     const absent = await downloadFiles(client, next.files, target);
@@ -185,7 +189,8 @@ async function writeMetadata({ folder, scratch, settings, last }: Run, collected
     lacking: [...absent.keys()].sort(),
     has_server_file: existsSync(join(folder, SERVER_FILE)),
   };
-  // A restored or rolled-back cluster can't know the last report, which would otherwise get the next backup held too.
+  // A restored or rolled-back cluster won't remember our last report. Forget it, or the next run would detect
+  // data loss again.
   const reported_ms = is_held || last?.founding_id !== origin.founding_id ? undefined : settings.reported_ms;
   const contents = {
     [MANIFEST]: manifest,
@@ -199,11 +204,13 @@ async function writeMetadata({ folder, scratch, settings, last }: Run, collected
 /** Does everything that needs disk space, so that publishing takes only renames. */
 async function prepare(run: Run, keeps_last: boolean): Promise<Collected> {
   const { folder, scratch, settings, last } = run;
-  // The scratch directory exists before the lease is checked. A machine that takes over later deletes it, which fences this run.
+  // Create the scratch directory before checking the lease. A machine that takes over later deletes it, which
+  // fences this run.
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   run.requireLease();
   ignoreInGit(folder, IGNORED);
-  // This precedes the first download, so that the files of a killed first backup are recognized as ours.
+  // Write the settings before the first download, so that we still recognize the files as ours if this run is
+  // killed.
   if (last === undefined) await writeFolderSettings(folder, { ...settings, is_new: true });
   const collected = await collect(run);
   await writeMetadata(run, collected);
@@ -212,12 +219,15 @@ async function prepare(run: Run, keeps_last: boolean): Promise<Collected> {
   return collected;
 }
 
-/** Deletes what costs nothing first, and generations only after that. */
+/**
+ * Frees disk space for the new backup. Deletes temporary and unneeded files first, and evicts generations
+ * only if that isn't enough.
+ */
 async function freeSpace(run: Run, keeps_last: boolean): ReturnType<typeof evictFor> {
   const { folder, flags, settings, last } = run;
   await clearScratch(run);
   await discardSpare(run);
-  // This export is only measured, because there may be no space to save it.
+  // Measure this export without saving it, because the disk may be full.
   const { taken: next, origin } = await fetchExport({ ...flags, stale: false }, (lines) =>
     scanNext(lines, last),
   );
@@ -228,7 +238,7 @@ async function freeSpace(run: Run, keeps_last: boolean): ReturnType<typeof evict
   return evictFor(run, next, last, keeps_last ? "keep" : "drop");
 }
 
-/** If the disk fills up, frees space and tries once more. */
+/** Prepares the backup. If the disk fills up, frees space and tries once more. */
 async function prepareOrFreeSpace(run: Run): Promise<Collected> {
   const keeps_last = Boolean(run.settings.keep_days);
   try {
@@ -240,7 +250,7 @@ async function prepareOrFreeSpace(run: Run): Promise<Collected> {
       if (space === "full") throw error;
       return await prepare(run, keeps_last && space === "fits");
     } catch (again) {
-      // Leaving the disk full would stop its other users too.
+      // Don't leave the disk full, which would break other programs that use it.
       if (mayLackSpace(again)) await removeLeftovers(run);
       if (!isDiskFull(again)) throw again;
       throw new Problem(
@@ -286,14 +296,14 @@ function printResult({ folder, flags }: Run, { next, origin, absent }: Collected
     );
 }
 
-/** The order of these steps is what makes a crash at any point safe. */
+/** Runs one backup while holding the lease. The steps are ordered so that a crash at any point is safe. */
 async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<void> {
   // Recover. A killed run's scratch directory may still contain the manifest of the latest export, so it is cleared second.
   await finishPublishing(workspace);
   await clearScratch(workspace);
   const run = await begin(workspace, flags);
   const { last, settings, target, requireLease } = run;
-  // A generation that may be the only good copy is held before anything can evict it.
+  // If a generation may be the only good copy, set it aside before anything can evict it.
   if (last !== undefined || !run.is_new) await holdGenerationIfLost(run, last);
   try {
     const collected = await prepareOrFreeSpace(run);
@@ -317,10 +327,11 @@ async function replaceBackup(workspace: Workspace, flags: BackupFlags): Promise<
 export async function backUp(folder: string, flags: BackupFlags): Promise<void> {
   for (const name of ["files", GENERATIONS]) refuseRootIn(join(folder, name));
   await withOwnerAdvice(folder, async () => {
-    // This precedes every write, so that a rejected directory is left unchanged.
+    // Check before writing anything, so that a rejected directory is left unchanged.
     await requireOwnEntries(folder);
     await mkdir(folder, { recursive: true, mode: 0o700 });
-    // This comes before the first entry is created, because Git is told to ignore everything only in an empty directory.
+    // Do this before creating any entry, because `ignoreInGit` ignores the entire directory only if it is
+    // empty.
     if (!existsSync(join(folder, "files"))) ignoreInGit(folder, IGNORED);
     await mkdir(join(folder, "files"), { recursive: true, mode: 0o700 });
     const scratch = join(folder, SCRATCH, randomUUID());

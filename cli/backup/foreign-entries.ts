@@ -1,6 +1,6 @@
 /**
- * Before a backup deletes or replaces a directory, it moves out every entry that it didn't create.
- * An entry is ours only if the layout has its name and type at that depth.
+ * Moves other people's files out of a directory before a backup deletes or replaces it. An entry counts as
+ * ours only if its name and type match the backup layout at that depth.
  */
 import { type Dirent, lstatSync, readdirSync } from "node:fs";
 import { rename } from "node:fs/promises";
@@ -9,7 +9,9 @@ import { warn } from "../terminal/output.ts";
 import { isPart, UUID, yieldSometimes } from "./file-copy.ts";
 import { BACKUP_ENTRIES } from "./generations.ts";
 
-/** Tells whether an entry is ours. For a directory of ours, it returns the layout of its contents. */
+/**
+ * Returns whether an entry belongs to the backup or, for one of its directories, the layout of the contents.
+ */
 type Layout = (entry: Dirent) => Layout | boolean;
 
 export const FILES_LAYOUT: Layout = (entry) => entry.isDirectory() && UUID.test(entry.name) && isPart;
@@ -18,11 +20,14 @@ export const BACKUP_LAYOUT: Layout = (entry) =>
     ? entry.isDirectory() && FILES_LAYOUT
     : entry.isFile() && BACKUP_ENTRIES.includes(entry.name);
 
-/** File managers and NAS systems add these to any directory. They only describe its entries, and are deleted with them. */
+/**
+ * Recognizes the metadata that file managers and NAS systems add to directories. It only describes other
+ * entries, so we delete it along with them.
+ */
 export const isMetadata = (name: string, is_directory = false): boolean =>
   [".DS_Store", "@eaDir", "Thumbs.db"].includes(name) || (name.startsWith("._") && !is_directory);
 
-/** Most file systems allow 255 bytes, and the prefix needs some of them. */
+/** Most file systems limit names to 255 bytes, and we need some of those for the prefix. */
 const NAME_BYTES_MAX = 200;
 
 /** Renames `path` to an unused name that starts with `prefix`. A rename also works on a full disk. */
@@ -35,7 +40,10 @@ export async function moveAside(path: string, prefix: string): Promise<void> {
   warn(`${path} isn't part of the backup, so it was moved to ${destination}`);
 }
 
-/** Moves the foreign entries at any depth of `directory` next to it. Follows no link. */
+/**
+ * Recursively moves anything that doesn't match `layout` out of `directory` and into its parent. Doesn't
+ * follow symlinks.
+ */
 export async function rescueForeignEntries(
   directory: string,
   layout: Layout,

@@ -10,10 +10,13 @@ import { MANIFEST } from "./manifest.ts";
 import { SERVER_FILE } from "./server-file.ts";
 
 export const GENERATIONS = "generations";
-/** The number determines the order, because a clock can be set back. */
+/**
+ * Matches a generation's name. The leading sequence number determines the order, because clocks can move
+ * backward.
+ */
 const EXPIRING = /^\d{7}-\d{4}-\d\d-\d\dT\d{6}Z-[\w-]{1,8}$/;
 const NUMBER_DIGITS = 7;
-/** What a single backup consists of, whether it is the latest or an earlier one. */
+/** The entries that make up a single backup, whether it is the latest or an earlier one. */
 export const BACKUP_ENTRIES: readonly string[] = [EXPORT, MANIFEST, FOUNDING, SERVER_FILE, "files"];
 const HELD = /^earlier-/;
 
@@ -24,13 +27,16 @@ function foldersIn(parent: string, pattern: RegExp): readonly string[] {
     .sort();
 }
 
-/** Returns the paths, oldest first. */
+/** Returns the paths of a backup directory's generations, oldest first. */
 export const generationsIn = (folder: string): readonly string[] =>
   foldersIn(join(folder, GENERATIONS), EXPIRING);
 export const heldIn = (folder: string): readonly string[] => foldersIn(folder, HELD);
 export const earlierIn = (folder: string): readonly string[] => [...generationsIn(folder), ...heldIn(folder)];
 
-/** The id comes from a file, so it must not lead to another path. */
+/**
+ * Derives a directory name suffix from an export ID. The ID comes from a file, so it is sanitized to prevent
+ * path traversal.
+ */
 export const suffixOf = (export_id: string): string => `-${export_id.slice(0, 8).replaceAll(/\W/g, "-")}`;
 
 export function hasGenerationOf(folder: string, export_id: string): boolean {

@@ -1,4 +1,7 @@
-/** Objects never change, so generations share them where the file system has hard links. */
+/**
+ * Shares files between backup generations through hard links, which is safe because objects are immutable.
+ * Falls back to copying if the file system doesn't support them.
+ */
 import { constants, createReadStream, linkSync, lstatSync, mkdirSync, readdirSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,7 +10,7 @@ import { flush } from "../../process/files/flush.ts";
 import { warn } from "../terminal/output.ts";
 import { isPart, removeTree, yieldSometimes } from "./file-copy.ts";
 
-/** The disk serves syncs that wait together with one flush. */
+/** We run fsyncs concurrently, because the disk can serve several with a single flush. */
 const CONCURRENT_SYNCS = 16;
 
 export const isFolder = (path: string): boolean =>
@@ -15,11 +18,12 @@ export const isFolder = (path: string): boolean =>
 
 function isSameFile(one: string, other: string): boolean {
   const [a, b] = [one, other].map((path) => lstatSync(path, { bigint: true, throwIfNoEntry: false }));
-  // A share without hard links may give all files the same number.
+  // Check the link count too, because a network share without hard links may report the same inode for every
+  // file.
   return a?.isFile() === true && a.nlink > 1 && a.ino === b?.ino && a.size === b.size;
 }
 
-/** Whether the two folders of a file have links to the same parts. */
+/** Checks whether two directories contain hard links to the same parts. */
 export function sharesParts(one: string, other: string): boolean {
   const parts = readdirSync(one);
   return (
@@ -33,7 +37,10 @@ const foldersIn = (parent: string): ReadonlySet<string> =>
     readdirSync(parent, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? entry.name : [])),
   );
 
-/** Gives `to` these files of `from`, and no others. The links that it already has must be on the disk. */
+/**
+ * Makes `to` contain exactly the listed files of `from`. Existing links are reused without an fsync, so they
+ * must already be durable.
+ */
 export async function duplicateFiles(from: string, to: string, file_ids: readonly string[]): Promise<void> {
   const [present, reusable] = [foldersIn(from), foldersIn(to)];
   const missing = new Set(file_ids.filter((file_id) => present.has(file_id)));
@@ -71,7 +78,8 @@ export async function duplicate(from: string, to: string): Promise<void> {
     try {
       await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
     } catch (error) {
-      // A write can fail with the same code, and the original is deleted after this.
+      // Confirm that the source is unreadable before skipping it. A failed write also reports EIO, and the
+      // source will be deleted afterward.
       if ((error as NodeJS.ErrnoException).code !== "EIO" || !(await hasBadBlock(from))) throw error;
       return warn(`${from} can't be read, so it is missing from its generation. Check the backup disk`);
     }

@@ -1,20 +1,26 @@
-/** A backup that shares a disk with this machine's host leaves the same reserve as uploads do, because a full disk would stop the Raft log. */
+/**
+ * Keeps a backup from filling a disk that it shares with this machine's host, which would stop the Raft log.
+ * It leaves the same amount of space free as uploads do.
+ */
 import { existsSync, statfsSync } from "node:fs";
 import { Problem } from "../../process/problem.ts";
 import { StoreFull } from "../../src/files/store.ts";
 import { Room } from "../disk-store/room.ts";
 import { PATHS } from "../system/paths.ts";
 
-/** The same as in a host's disk store. */
+/** Matches the reserve of a host's disk store. */
 const RESERVE_BYTES = 2e9;
 
 export class HostNeedsSpace extends Problem {}
 
-/** @throws {HostNeedsSpace} unless that many more bytes may be written */
+/**
+ * Checks that there is space to write `bytes` more bytes.
+ * @throws {HostNeedsSpace} If the write would use the host's reserve.
+ */
 export type RequireSpace = (bytes: number) => void;
 
 export function hostReserveIn(folder: string): RequireSpace {
-  // The sizes are compared, because the subvolumes of one disk have different device numbers.
+  // Detect a shared disk by its size, because subvolumes of the same disk have different device numbers.
   if (!existsSync(PATHS.host) || statfsSync(PATHS.host).blocks !== statfsSync(folder).blocks) return () => {};
   const room = new Room(folder, RESERVE_BYTES);
   return (bytes) => {

@@ -1,4 +1,4 @@
-/** `import`: restores an export, or the folder of a backup with its files. */
+/** `troika import`: restores an export, or a backup directory including its files. */
 
 import { createHash, hash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
@@ -33,7 +33,10 @@ import { unservedFiles } from "./unserved-files.ts";
 
 export type ImportFlags = TargetFlags & { readonly acceptLoss?: boolean; readonly filesOnly?: boolean };
 
-/** A file that the store has truncated fails like an outage, so only the time tells them apart. */
+/**
+ * How long to retry a download. A file that is truncated in the store fails the same way as an outage, so
+ * only a timeout can tell them apart.
+ */
 const UNSERVED_MS = 10_000;
 
 interface Import {
@@ -43,7 +46,10 @@ interface Import {
   readonly flags: ImportFlags;
 }
 
-/** The parts of an unfinished upload are not restored, so its client must be asked for all of them. */
+/**
+ * Marks every part of an unfinished upload as missing. Those parts aren't restored, so the client has to
+ * upload them again.
+ */
 function withoutUnfinishedParts(text: string): string {
   const line: ExportLine = JSON.parse(text);
   if (line.type !== "file" || line.record.state !== "uploading") return text;
@@ -69,7 +75,7 @@ async function hashFiles(
 }
 
 function validTokenIn(text: string): string | undefined {
-  // The cluster says what is wrong with a line from a pipe.
+  // Piped lines haven't been validated. Skip malformed ones here, and let the cluster report them.
   if (!/^\s*\{\s*"type":\s*"token"/.test(text)) return undefined;
   try {
     const { record } = JSON.parse(text);
@@ -117,7 +123,10 @@ async function importLines(
     );
 }
 
-/** A failure here loses nothing, and the next import cleans up too. */
+/**
+ * Deletes orphaned parts and warns about files that the cluster can't serve. A failure is only a warning,
+ * because no data is lost and the next import cleans up too.
+ */
 async function finish({ client, channel }: Import, has_files: boolean): Promise<void> {
   try {
     if (has_files) await withProgress("Cleaning up", () => cleanUp(channel));
@@ -142,7 +151,7 @@ async function importFolder(run: Import, backup: OpenedExport): Promise<void> {
     warn(`${held} may contain data that the cluster had lost before this backup was taken`);
   // The files go first, because a task can be leased as soon as the last line is imported.
   const restore = { channel, export_id: backup.head.export_id, folder: join(path, "files") };
-  // The import of the lines tells why the cluster refuses the files.
+  // Ignore `group-not-empty` here. Importing the lines will report why the cluster rejected the files.
   const restored = await restoreFiles(restore, findings.hashes).catch((error: unknown) => {
     if (!hasCode(error, "group-not-empty")) throw error;
   });
@@ -210,7 +219,10 @@ async function importWith(run: Import): Promise<void> {
   );
 }
 
-/** Root reads its token first, and then a service's backup as that service. */
+/**
+ * Imports an export or backup. When run as root, loads root's token first, and then reads the backup as the
+ * user who owns it.
+ */
 export async function importFrom(path: string, flags: ImportFlags): Promise<void> {
   const run = { client: clientFor(flags), channel: createChannel(clientOptions(flags)), path, flags };
   return path !== "-" && isRootAmongOthers()

@@ -8,16 +8,16 @@ import { fileIdsIn } from "./file-copy.ts";
 import { MANIFEST, manifestOf, readManifest } from "./manifest.ts";
 import { WorkCounts } from "./work-counts.ts";
 
-/** Release 0.7.0 reads and writes this file too. */
+/** Records which cluster bootstrap the export came from. Release 0.7.0 also reads and writes this file. */
 export const FOUNDING = "founding.json";
 
 export interface LastBackup {
-  /** If it is unknown, a hash of `file_ids` is used instead. */
+  /** The export's ID, or a hash of `file_ids` if the ID is unknown. */
   readonly export_id: string;
   readonly created_at: string;
-  /** The export, wherever it is in the folder. */
+  /** The path of the export, which may have been renamed within the directory. */
   readonly path: string | undefined;
-  /** The files that it may need. */
+  /** The IDs of the files that this backup may need. */
   readonly file_ids: readonly string[];
   readonly founding_id: string | undefined;
   readonly state:
@@ -28,7 +28,7 @@ export interface LastBackup {
         readonly has_manifest: boolean;
       }
     | { readonly type: "damaged" }
-    /** A person has renamed the export or moved it away. */
+    /** Someone has renamed the export or moved it elsewhere. */
     | { readonly type: "renamed" };
 }
 
@@ -60,13 +60,18 @@ async function intactBackup(folder: string): Promise<LastBackup> {
     created_at: manifest?.created_at ?? statSync(path).mtime.toISOString(),
     path,
     file_ids: files.map(({ file_id }) => file_id),
-    // A crash, a user or an earlier release may have put another export beside the note.
+    // Trust founding.json only if it matches this export. A crash, a user or an older release may have
+    // replaced one without the other.
     founding_id: noted?.export_id === head.export_id ? noted.founding_id : undefined,
     state: { type: "intact", head, work, has_manifest: manifest !== undefined },
   };
 }
 
-/** @param is_new a first backup has been started, so files without any trace of an export are its leftovers */
+/**
+ * Inspects the directory's latest backup, or returns undefined if there isn't one.
+ * @param is_new Whether a first backup was started but never completed. If so, files with no trace of an
+ *   export are treated as its leftovers.
+ */
 export async function findLastBackup(folder: string, is_new: boolean): Promise<LastBackup | undefined> {
   const has = (name: string): boolean => existsSync(join(folder, name));
   if (has(EXPORT))

@@ -1,6 +1,9 @@
 /**
- * Lets one backup at a time change a folder, also among machines that share it. Each contender creates a file, and has the lease if it
- * then finds no other. The holder lets its file grow, and a file that stops growing is deleted. So no clocks are compared.
+ * A lease that lets only one backup at a time modify a directory, even if several machines share it.
+ *
+ * Each contender creates a lease file, and wins if it then sees no others. The holder grows its file as a
+ * heartbeat, and contenders delete any file that stops growing. This avoids comparing clocks between
+ * machines.
  */
 import { hash, randomInt, randomUUID } from "node:crypto";
 import {
@@ -27,18 +30,23 @@ const SILENCE_MS = 60_000;
 const PAUSE_MS_MAX = 1_000;
 
 /**
- * It has a thread of its own, because one call on a slow share can block the main thread for minutes. It needs no free block, and never creates the file.
- * A beat that fails is silence, so another machine may take the lease, which {@link RequireLease} then notices.
+ * The heartbeat script. It runs in its own thread, because one call to a slow network share can block the
+ * main thread for minutes. It uses truncate, which works on a full disk and never recreates the file.
+ *
+ * If heartbeats keep failing, another machine may take over the lease, which {@link RequireLease} detects.
  */
 const HEARTBEAT = `
   const [{ truncateSync }, { workerData }] = ["fs", "worker_threads"].map(process.getBuiltinModule);
   let size = 0;
   setInterval(() => { try { truncateSync(workerData, ++size); } catch {} }, ${HEARTBEAT_MS});`;
 
-/** @throws {Problem} if another machine has taken the lease, because this one was silent for too long */
+/**
+ * Checks that we still hold the lease.
+ * @throws {Problem} If another machine took it over because we missed too many heartbeats.
+ */
 export type RequireLease = () => void;
 
-/** Machines that were cloned from one image can have the same name. */
+/** Identifies this machine by its boot ID, since machines cloned from one image can share a hostname. */
 function bootId(): string {
   try {
     return hash("sha256", readFileSync("/proc/sys/kernel/random/boot_id")).slice(0, 8);
@@ -47,7 +55,10 @@ function bootId(): string {
   }
 }
 
-/** Returns undefined if the file is gone. NFS asks its server when a file is opened, but may answer `stat` from a cache. */
+/**
+ * Returns a file's size, or undefined if it is gone. We open the file to make NFS contact the server, because
+ * a plain `stat` may be cached.
+ */
 function currentSize(path: string): number | undefined {
   try {
     const descriptor = openSync(path, "r");
@@ -64,7 +75,7 @@ function currentSize(path: string): number | undefined {
   }
 }
 
-/** Returns the path of this process's file. */
+/** Waits until we hold the lease, and returns the path of our lease file. */
 async function acquire(folder: string): Promise<string> {
   const boot = bootId();
   const seen = new Map<string, { readonly size: number; readonly since: number }>();
@@ -89,12 +100,15 @@ async function acquire(folder: string): Promise<string> {
   }
 }
 
-/** A second backup on this machine is refused. One on another machine is awaited, because the nightly jobs of all hosts start together. */
+/**
+ * Runs `work` while holding the lease. Fails if another backup is running on this machine, but waits for one
+ * on another machine, because all hosts start their nightly jobs at the same time.
+ */
 export function withLease(
   folder: string,
   work: (requireLease: RequireLease) => Promise<void>,
 ): Promise<void> {
-  // Release 0.7.0 knows only this lock.
+  // Also take the local lock, which is the only one that release 0.7.0 checks.
   const lock = { folder, name: "backup", busy: `Another backup to ${folder} is already running.` };
   return withFolderLock(lock, async () => {
     const path = await withProgress(`Waiting for another machine's backup to ${folder}`, () =>

@@ -42,25 +42,34 @@ import { MANIFEST } from "./manifest.ts";
 import { discard, SCRATCH, type Workspace } from "./scratch.ts";
 import { SERVER_FILE } from "./server-file.ts";
 
-/** Starting from existing links saves a new directory and a sync for each file. */
+/** Holds an expired generation's hard links. Reusing them saves a mkdir and an fsync per file. */
 export const SPARE = join(GENERATIONS, ".spare");
 /**
- * A share with snapshots or a recycle bin doesn't free the space of what we delete, so evicting would cost every generation and gain nothing.
- * An evicted generation therefore leaves its empty directory as a marker, whose name says how many bytes must be free before the next
- * eviction. Unlike creating a file, a rename works on a full disk.
+ * The name prefix of an eviction marker.
+ *
+ * On a network share with snapshots or a recycle bin, deleting files frees no space, so we could evict every
+ * generation for nothing. To prevent that, an evicted generation's directory is renamed to a marker, whose
+ * name records how many bytes must be free before the next eviction. Unlike creating a file, a rename works
+ * on a full disk.
  */
 const MARKER = `${SCRATCH}-awaits-`;
-/** ZFS and btrfs free the space with a later commit, which btrfs makes every 30 s. */
+/**
+ * How long to wait for deleted space to become free. ZFS and btrfs release it at a later commit, which
+ * happens every 30 s on btrfs.
+ */
 const FREEING_TIMEOUT_MS = 35_000;
 const FREEING_POLL_MS = 250;
-/** The marker and the lease occupy a few blocks. */
+/** An allowance for the few blocks that the marker and the lease occupy. */
 const UNFREED_BYTES = 65_536;
 
-/** The latest backup also stays where it is, so the directory contains a complete backup at every moment. */
+/**
+ * Links or copies the latest backup to `path`. The original stays in place, so the directory always contains
+ * a complete backup.
+ */
 async function copyLast({ folder, scratch }: Workspace, last: LastBackup, path: string): Promise<void> {
   const partial = join(scratch, basename(path));
   if (existsSync(path)) {
-    // An earlier run may have kept the files while a person had moved their export away.
+    // An earlier run may have saved only the files, because someone had moved the export away. Add it now.
     if (last.path === undefined || existsSync(join(path, EXPORT))) return;
     await duplicate(last.path, partial);
     if (existsSync(partial)) await rename(partial, join(path, EXPORT));
@@ -98,8 +107,9 @@ export async function holdLast(workspace: Workspace, last: LastBackup, reason: s
 }
 
 /**
- * Data loss is detected by comparing the cluster with the latest backup. That isn't enough if that backup is damaged or missing, or if
- * an older release wrote it without comparing. The newest generation with an intact export is then held.
+ * Holds the newest generation with an intact export if the cluster may have lost its data. We normally detect
+ * data loss by comparing the cluster with the latest backup, but that isn't enough if the backup is damaged
+ * or missing, or if an older release wrote it without comparing.
  */
 export async function holdGenerationIfLost(
   { folder }: Workspace,
@@ -127,9 +137,12 @@ export async function holdGenerationIfLost(
 }
 
 /**
- * Returns the generations that are neither the second newest backup nor the last backup of a retained day.
- * A day passes only when a backup has a later date than the one before it, and each date counts once. So a clock that is set back expires nothing.
- * @param today the day of the latest backup, which is not among `paths`
+ * Returns the generations to delete. We keep the second newest backup and the last backup of each retained
+ * day.
+ *
+ * A day is counted only when a backup has a later date than its predecessor, and each date counts once, so
+ * setting the clock back doesn't expire anything.
+ * @param today The date of the latest backup, which isn't in `paths`.
  */
 function expired(
   paths: readonly string[],
@@ -155,7 +168,10 @@ export async function discardSpare({ folder }: Workspace): Promise<void> {
   await discard(folder, spare);
 }
 
-/** @param file_ids those of the latest backup. The spare keeps no other file, because it may be an erased input. */
+/**
+ * Saves an expiring generation's hard links for the next generation to reuse.
+ * @param file_ids The latest backup's files. All others are deleted, because they may be erased inputs.
+ */
 async function saveAsSpare(folder: string, doomed: string, file_ids: readonly string[]): Promise<void> {
   const files = join(doomed, "files");
   if (!isFolder(files) || existsSync(join(folder, SPARE))) return;
@@ -168,7 +184,10 @@ async function saveAsSpare(folder: string, doomed: string, file_ids: readonly st
     await rename(files, join(folder, SPARE));
 }
 
-/** Call this only after `latest` is published, so that a failed backup never shortens the history. */
+/**
+ * Deletes the generations outside the retention period. Call it only after `latest` is published, so that a
+ * failed backup never shortens the history.
+ */
 export async function expire(
   workspace: Workspace,
   days: number,
@@ -183,7 +202,8 @@ export async function expire(
   await discardSpare(workspace);
   for (const path of expired(generations, days, latest.day, second)) {
     requireLease();
-    // Foreign entries leave before the rename, because a later run deletes the renamed directory without checking it.
+    // Move other people's files out before the rename, because a later run deletes the renamed directory
+    // without checking it.
     await rescueForeignEntries(path, BACKUP_LAYOUT);
     await discard(
       folder,
@@ -211,7 +231,7 @@ async function settleEviction(folder: string): Promise<boolean> {
 
 /** Deletes a generation that occupies `bytes`. Returns whether that space has been freed. */
 async function evict(folder: string, generation: string, bytes: number): Promise<boolean> {
-  // As with expiry, foreign entries must leave before the rename.
+  // As in `expire`, move other people's files out before the rename.
   await rescueForeignEntries(generation, BACKUP_LAYOUT);
   const before = freeBytes(folder);
   // We wait for all of the space but settle for half, because other programs write to the disk too.
@@ -226,7 +246,10 @@ async function evict(folder: string, generation: string, bytes: number): Promise
   return settleEviction(folder);
 }
 
-/** A successful backup may have used the awaited space, which would then never appear as free. */
+/**
+ * Deletes the eviction markers after a successful backup. The backup may have used the space that they are
+ * waiting for, in which case it would never show up as free.
+ */
 export async function forgetEvictions({ folder }: Workspace): Promise<void> {
   for (const name of markersIn(folder)) await removeTree(join(folder, name));
 }
@@ -268,7 +291,10 @@ export async function evictFor(
   return keeps_last ? "fits" : "fits-without-last";
 }
 
-/** Earlier backups share a damaged copy with the latest one. This replaces theirs with the new download in the scratch directory. */
+/**
+ * Replaces a file's damaged copies in earlier backups with the new download in the scratch directory. Because
+ * of hard links, they share any damage with the latest backup.
+ */
 export async function repair({ folder, scratch }: Workspace, file: FileRecord): Promise<void> {
   for (const files of earlierIn(folder).map((path) => join(path, "files"))) {
     if (((await flawOf(files, file)) ?? "missing") === "missing") continue;

@@ -5,7 +5,10 @@ import * as z from "zod";
 import { type Contents, DamagedExport, EXPORT } from "./export-file.ts";
 
 export const MANIFEST = "backup.manifest.json";
-/** Two random ids differ in about 28 characters. */
+/**
+ * An export ID that differs in at most this many characters is considered corrupted. Unrelated IDs differ in
+ * about 28.
+ */
 const DAMAGED_CHARACTERS_MAX = 8;
 
 const manifestFile = z.object({
@@ -14,14 +17,17 @@ const manifestFile = z.object({
   created_at: z.iso.datetime(),
   /** The hash of the export. */
   sha256: z.string(),
-  /** The files of the export that the cluster could not serve. */
+  /** The IDs of the exported files that the cluster couldn't serve. */
   lacking: z.array(z.string()),
   has_server_file: z.boolean().optional(),
 });
 
 export type Manifest = z.output<typeof manifestFile>;
 
-/** @throws {DamagedExport} if there is a manifest, and it cannot be understood */
+/**
+ * Reads the manifest, or returns undefined if there is none.
+ * @throws {DamagedExport} If it can't be parsed.
+ */
 export async function readManifest(folder: string): Promise<Manifest | undefined> {
   const path = join(folder, MANIFEST);
   try {
@@ -36,13 +42,14 @@ export async function readManifest(folder: string): Promise<Manifest | undefined
 }
 
 /**
- * Returns the manifest of this export. An older release that writes to the directory leaves the manifest of an earlier one.
- * @throws {DamagedExport} if the export is not the one that was saved
+ * Returns the manifest if it belongs to this export. It may not, because older releases replace the export
+ * without updating the manifest.
+ * @throws {DamagedExport} If the export has changed since it was saved.
  */
 export async function manifestOf(folder: string, { head, sha256 }: Contents): Promise<Manifest | undefined> {
   const manifest = await readManifest(folder);
   if (manifest === undefined || manifest.sha256 === sha256) return manifest;
-  // The damage may lie in the id itself.
+  // Compare the IDs loosely, because the ID itself may be what is corrupted.
   const differing = Array.from(manifest.export_id).filter((letter, at) => letter !== head.export_id[at]);
   if (differing.length > DAMAGED_CHARACTERS_MAX) return undefined;
   throw new DamagedExport(

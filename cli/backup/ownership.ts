@@ -1,4 +1,7 @@
-/** Tells a backup's own entries from those of other programs, and explains how to repair entries that another user has written. */
+/**
+ * Distinguishes a backup's files from those of other programs, and tells the user how to fix their ownership
+ * after a run as a different user.
+ */
 import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -16,7 +19,10 @@ import { SCRATCH, TRASH } from "./scratch.ts";
 /** The names that a backup may delete or overwrite. */
 const RESERVED = [...BACKUP_ENTRIES, SETTINGS, SCRATCH, TRASH, SPARE];
 
-/** Another machine's backup may delete the directory at any moment. */
+/**
+ * Lists a directory. A missing one counts as empty, because another machine's backup may delete it at any
+ * time.
+ */
 function entriesOf(path: string): readonly string[] {
   try {
     return readdirSync(path);
@@ -26,14 +32,20 @@ function entriesOf(path: string): readonly string[] {
   }
 }
 
-/** Empty directories don't count, because a first backup creates some before it writes its settings. */
+/**
+ * Checks whether `path` is or contains a file. Empty directories don't count, because a first backup creates
+ * some before it writes its settings.
+ */
 function containsData(path: string): boolean {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return false;
   return !stats.isDirectory() || entriesOf(path).some((name) => containsData(join(path, name)));
 }
 
-/** Any one intact record is enough, so that a damaged backup can still be replaced. */
+/**
+ * Checks whether Troika has used this directory for backups. A single recognizable file is enough, so that a
+ * damaged backup can still be replaced.
+ */
 async function isBackupFolder(folder: string): Promise<boolean> {
   function unlessDenied(error: NodeJS.ErrnoException): undefined {
     if (error.code === "EACCES") throw error;
@@ -47,7 +59,10 @@ async function isBackupFolder(folder: string): Promise<boolean> {
   );
 }
 
-/** Each run has a subdirectory with a random name. Releases up to 0.7.0 wrote their files directly into the scratch directory. */
+/**
+ * Recognizes our entries in the scratch directory: a UUID-named subdirectory per run, or the files that
+ * releases up to 0.7.0 wrote there directly.
+ */
 const isOwnScratch = (name: string): boolean =>
   UUID.test(name) || [EXPORT, FOUNDING, "earlier-"].some((prefix) => name.startsWith(prefix));
 
@@ -64,16 +79,23 @@ export function foreignEntry(path: string): Problem {
   );
 }
 
-/** @throws {Problem} if another program uses a name that a backup needs. Nothing is written. */
+/**
+ * Checks that no other program uses a name that the backup needs. Doesn't write anything.
+ * @throws {Problem} If there is a conflict.
+ */
 export async function requireOwnEntries(folder: string): Promise<void> {
-  // Data is looked for first: a concurrent first backup writes its settings before any data, so those are then found too.
+  // Look for data first. A concurrent first backup writes its settings before any data, so if we see its
+  // data, we will see its settings too.
   const used = RESERVED.map((name) => join(folder, name)).find(containsData);
   if (used === undefined) return;
   const foreign = (await isBackupFolder(folder)) ? foreignScratchIn(folder) : used;
   if (foreign !== undefined) throw foreignEntry(foreign);
 }
 
-/** The command lists only the backup's own entries, because other programs may share the directory. */
+/**
+ * Builds a chown command that covers only the backup's own entries, because other programs may share the
+ * directory.
+ */
 function chownCommand(folder: string, uid: number): string {
   const own = [...RESERVED, GENERATIONS, ".gitignore"];
   const paths = entriesOf(folder)
@@ -88,7 +110,7 @@ function isDeniedInside(folder: string, error: unknown): error is NodeJS.ErrnoEx
   const { code, path = "" } = error as NodeJS.ErrnoException;
   if (code !== "EACCES" || !resolve(path).startsWith(`${resolve(folder)}/`)) return false;
   try {
-    // Otherwise the directory itself is the problem, and the plain error says so.
+    // If the directory itself is inaccessible, the original error already explains the problem.
     accessSync(folder, constants.R_OK | constants.W_OK);
     return true;
   } catch {

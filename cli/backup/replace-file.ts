@@ -2,8 +2,9 @@ import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 /**
- * Unlike `writeWhole`, this never writes in place, because generations may have links to the file. It also keeps no owner, which some shares cannot set.
- * @param writer tells apart those that can write the file at the same time
+ * Replaces a file atomically. Unlike `writeWhole`, it never writes in place, because generations may have
+ * hard links to the file. It also doesn't preserve the owner, which some network shares can't set.
+ * @param writer A name that keeps the temporary files of concurrent writers apart.
  */
 export async function replaceFile(folder: string, name: string, text: string, writer: string): Promise<void> {
   const partial = join(folder, `.${name}.${writer}.partial`);

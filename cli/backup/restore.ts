@@ -1,4 +1,4 @@
-/** Puts the files of a backup into the store of a cluster, under the keys that the export names. */
+/** Uploads a backup's files to a cluster's file store, under the keys listed in the export. */
 
 import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -17,22 +17,25 @@ import { PartBody } from "../../src/client/stalls.ts";
 import { type FileRecord, PART_MS_MAX, partLength } from "../../src/state-machine/file-records.ts";
 import { partName, partPath, SMALL_BYTES, type Transfer, transferEach } from "./file-copy.ts";
 
-/** A restore outlasts a restart of the host or the store. */
+/** Long enough for a restore to survive a restart of the host or the file store. */
 const RETRY_FOR_MS = 120_000;
-/** The time for a request without a body, in which the router works on the store. */
+/** The timeout for requests that have no body but make the router access the file store. */
 const STORE_MS = 60_000;
-/** nginx takes a body of 1 MB by default, and base64 adds a third. */
+/** Keeps a batch under nginx's default body limit of 1 MB, after base64 has added a third. */
 const BATCH_BYTES_MAX = 700_000;
 
 export interface Restore {
   readonly channel: Channel;
-  /** Without it, only the files that the cluster has a record of are restored. */
+  /**
+   * The export being imported. If undefined, only files that the cluster already has a record of are
+   * restored.
+   */
   readonly export_id: string | undefined;
-  /** The backup's folder `files`. */
+  /** The backup's `files` directory. */
   readonly folder: string;
 }
 
-/** The hash of each part of the files that were found intact. */
+/** Maps each intact file to the hashes of its parts. */
 export type PartHashes = ReadonlyMap<FileRecord, readonly string[]>;
 
 interface Part {
@@ -41,7 +44,7 @@ interface Part {
   readonly sha256: string;
 }
 
-/** The parts of one request. */
+/** File parts that are sent in a single request. */
 interface Batch {
   readonly parts: Part[];
   bytes: number;
@@ -96,7 +99,7 @@ async function putPart(
   const call = { method: "PUT", path, expects: "stored", retry_for_ms: RETRY_FOR_MS, ...options } as const;
   async function put(more: Partial<Call>): Promise<PartOutcome> {
     const { stored, outcome } = await json<RestoredPart>(await channel({ ...call, ...more }));
-    // Release 0.7.0 names no outcome.
+    // Release 0.7.0 doesn't return `outcome`.
     return outcome ?? (stored ? "present" : "lacking");
   }
   const found = await put({ wait_ms: STORE_MS });
@@ -129,7 +132,10 @@ async function postParts(
   ).outcomes;
 }
 
-/** Sends the parts that the store lacks. Returns the files that the cluster needs, and whether any of their parts was written. */
+/**
+ * Uploads the parts that are missing from the store. Returns a map from each file that the cluster needs to
+ * whether any of its parts were written.
+ */
 export async function restoreFiles(
   restore: Restore,
   hashes: PartHashes,
@@ -141,7 +147,7 @@ export async function restoreFiles(
       try {
         return await postParts(restore, parts, options);
       } catch (error) {
-        // Release 0.7.0 lacks this route.
+        // Release 0.7.0 doesn't have the batch route, so fall back to one request per part.
         if (!(error instanceof ClientError && [404, 405].includes(error.status ?? 0))) throw error;
         has_batches = false;
       }
@@ -165,7 +171,9 @@ export async function restoreFiles(
   return written;
 }
 
-/** Returns the number of deleted parts, which are those that were restored and belong to no file of the cluster. */
+/**
+ * Deletes restored parts that don't belong to any of the cluster's files, and returns how many were deleted.
+ */
 export async function cleanUp(channel: Channel): Promise<number> {
   const call = {
     method: "DELETE",

@@ -12,7 +12,10 @@ import { MANIFEST } from "./manifest.ts";
 
 const KEEP_DAYS = 7;
 
-/** A directory that has lost its settings must not lose its generations too, so the default covers all of them. */
+/**
+ * Returns the defaults for a directory without a settings file. The retention period covers all existing
+ * generations, so that losing the settings doesn't delete any.
+ */
 export function defaultSettings(folder: string, has_backup: boolean): FolderSettings {
   const days = new Set(generationsIn(folder).map(dayOf)).size;
   const is_older = has_backup && days === 0 && !existsSync(join(folder, MANIFEST));

@@ -15,10 +15,10 @@ import type { RequireLease } from "./lease.ts";
 import { MANIFEST } from "./manifest.ts";
 
 export const SCRATCH = ".incomplete";
-/** Whatever has this name is deleted at the start of the next run. */
+/** The temporary name of a directory that is being deleted. The next run removes any leftover. */
 export const TRASH = `${SCRATCH}-expired`;
 
-/** A backup directory, for as long as one run holds its lease. */
+/** The backup directory as seen by the run that holds its lease. */
 export interface Workspace {
   readonly folder: string;
   /** This run's subdirectory of {@link SCRATCH}. */
@@ -27,8 +27,9 @@ export interface Workspace {
 }
 
 /**
- * Renames a directory before deleting it, so that an interrupted deletion leaves nothing that looks like a backup.
- * @param salvage may take something out of it in between
+ * Renames a directory before deleting it, so that an interrupted deletion leaves nothing that looks like a
+ * backup.
+ * @param salvage Called after the rename, to move out anything worth keeping.
  */
 export async function discard(
   folder: string,
@@ -56,8 +57,9 @@ async function moveOut(scratch: string, folder: string, names: readonly string[]
 
 /**
  * Makes the backup in the scratch directory the latest one. Renaming the export is the commit point.
- * The settings go first, so the new export is never judged by a report that predates it. The founding record goes last, because
- * {@link finishPublishing} uses it to recognize an interrupted run.
+ *
+ * The settings are moved first, so that the new export is never checked against a report that predates it.
+ * founding.json is moved last, because {@link finishPublishing} uses it to recognize an interrupted run.
  */
 export function publish({ folder, scratch }: Workspace): Promise<void> {
   return moveOut(scratch, folder, [SETTINGS, EXPORT, MANIFEST, FOUNDING]);

@@ -1,4 +1,7 @@
-/** `server.json` has its own hash, because the job writes it after the backup and its manifest. */
+/**
+ * Integrity checks for a backup's `server.json`. The file contains its own hash, because the backup job
+ * writes it after the manifest.
+ */
 import { hash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +13,10 @@ export function withHash<Content extends object>(content: Content): Content & { 
   return { ...content, sha256: hash("sha256", JSON.stringify(content)) };
 }
 
-/** Returns undefined for an intact file. One of release 0.7.0 has no hash. The parser's message could quote a secret. */
+/**
+ * Returns what is wrong with `server.json`, or undefined if it is intact. Files from release 0.7.0 have no
+ * hash. Parse errors are discarded, because they could quote a secret.
+ */
 export function flawOfServerFile(folder: string): "missing" | "cut or damaged" | undefined {
   const path = join(folder, SERVER_FILE);
   if (!existsSync(path)) return "missing";
@@ -23,10 +29,13 @@ export function flawOfServerFile(folder: string): "missing" | "cut or damaged" |
   }
 }
 
-/** How every release begins the file, apart from white space. */
+/** The prefix that every release writes, ignoring whitespace. */
 const BEGINNING = '{"v":1,"urls":[';
 
-/** Other programs use this name too. A file counts as ours if it begins as ours do, even if it is truncated or damaged later on. */
+/**
+ * Checks whether `server.json` belongs to another program. A file that starts with our prefix counts as ours,
+ * even if the rest is truncated or damaged.
+ */
 export function hasForeignServerFile(folder: string): boolean {
   const path = join(folder, SERVER_FILE);
   if (!existsSync(path)) return false;

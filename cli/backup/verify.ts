@@ -1,4 +1,4 @@
-/** `backup --verify`: checks every backup of a folder, without a cluster. */
+/** `backup --verify`: checks every backup in a directory, without contacting a cluster. */
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -18,18 +18,18 @@ import {
 } from "./opened-backup.ts";
 import { flawOfServerFile, SERVER_FILE } from "./server-file.ts";
 
-/** The keys are the states in the JSON output. */
+/** Display labels for the states in the JSON output. */
 const WORDS = { whole: "intact", unchecked: "not fully checked", flawed: "DAMAGED" } as const;
 
 interface Verdict {
   readonly folder: string;
   readonly state: keyof typeof WORDS;
   readonly summary: string;
-  /** One sentence for each file that is not there or not intact. */
+  /** One message for each missing or damaged file. */
   readonly files: readonly string[];
 }
 
-/** Returns a text that is the same for copies whose parts are links to the same bytes. */
+/** Returns a cache key that is equal for copies whose parts are hard links to the same data. */
 function linksOf(folder: string, file: FileRecord): string | undefined {
   try {
     const parts = file.parts.map((_, part) => statSync(partPath(folder, file, part), { bigint: true }));
@@ -42,7 +42,9 @@ function linksOf(folder: string, file: FileRecord): string | undefined {
   }
 }
 
-/** Reads a file only once if generations share it. */
+/**
+ * Returns a file checker that skips hard links to files that it has already verified in another generation.
+ */
 function sharedCheck(): typeof flawOf {
   const intact = new Set<string>();
   return async (folder, file, onPart) => {

@@ -1,10 +1,13 @@
-/** The number of tasks that a cluster has accepted and ended in each minute and hour. No deletion lowers it, so a lower one shows a loss. */
+/**
+ * Tracks how many tasks a cluster accepted and finished in each minute and hour. Deleting tasks doesn't
+ * reduce these counts, so a decrease between exports indicates data loss.
+ */
 import type { ExportLine } from "../../src/state-machine/export-format.ts";
 import { SCALES, tasksIn } from "../../src/state-machine/state/work-history.ts";
 
 interface Step {
   readonly tasks: number;
-  /** From about this time on, the cluster no longer has the step. */
+  /** Roughly when the cluster drops this interval from its history. */
   readonly kept_until: number;
 }
 
@@ -21,7 +24,10 @@ export class WorkCounts {
     }
   }
 
-  /** @param now the log's time in this export */
+  /**
+   * Checks whether any interval that should still be retained has a lower count than in `earlier`.
+   * @param now This export's `applied_time`.
+   */
   isBelow(earlier: WorkCounts, now: number): boolean {
     return [...earlier.#steps].some(
       ([key, { tasks, kept_until }]) => now < kept_until && (this.#steps.get(key)?.tasks ?? 0) < tasks,

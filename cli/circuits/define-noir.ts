@@ -1,4 +1,7 @@
-/** The definition of a Noir program. bb computes its key here, and a name is taken forever, so all checks come first. */
+/**
+ * Builds the circuit definition for a Noir program, running bb locally to compute its key. Registering a name
+ * is permanent, so we validate everything first.
+ */
 
 import { createReadStream, createWriteStream } from "node:fs";
 import { mkdtemp, open, rm } from "node:fs/promises";
@@ -47,7 +50,10 @@ export interface NoirAddition extends Target {
   readonly try?: string | undefined;
 }
 
-/** The first two points of the Ignition ceremony. A key from another CRS looks normal, and none of its proofs verifies. */
+/**
+ * The first two points from the Ignition ceremony, used to recognize Aztec's CRS. A key built from a
+ * different CRS looks valid, but its proofs never verify.
+ */
 const IGNITION = [
   1n,
   2n,
@@ -77,7 +83,10 @@ async function firstPoints(crs: string, points: number, scratch: string): Promis
 
 type Setting = Omit<BbOptions, "directory">;
 
-/** Proves and verifies one input on this machine, with the steps of a real task. @throws {Problem} unless the proof is valid */
+/**
+ * Proves and verifies one input locally, following the same steps as a real task.
+ * @throws {Problem} If that doesn't produce a valid proof.
+ */
 async function tryProgram(
   { name, try: file }: NoirAddition & { readonly try: string },
   definition: ReturnType<typeof checked>["definition"],
@@ -109,7 +118,7 @@ export async function defineNoir(options: NoirAddition): Promise<Defined> {
   const { name, target = "evm", setup } = options;
   const scratch = await mkdtemp(join(tmpdir(), "troika-circuit-"));
   const folder = (): Promise<string> => mkdtemp(join(scratch, "bb-"));
-  // bb does not get the terminal's Ctrl-C, and a witness must not stay behind.
+  // Handle Ctrl-C ourselves, because bb doesn't receive it and we must not leave a witness on disk.
   const interrupted = new AbortController();
   const interrupt = () =>
     interrupted.abort(new Problem(`${name} was not registered: the command was interrupted.`));

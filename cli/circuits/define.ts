@@ -1,4 +1,7 @@
-/** The definition of a circuit from the files that its project publishes. A name is taken forever, so all checks come first. */
+/**
+ * Builds a circuit definition from a project's wasm and zkey files. Registering a name is permanent, so we
+ * validate everything first.
+ */
 import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -30,9 +33,12 @@ import type { TriedSignal } from "./trial.ts";
 /** The flags of `circuits add`. */
 export interface Addition extends Target {
   readonly name: string;
-  /** Without it, the circuit is witness-only, unless it has `nativeWitness`. */
+  /**
+   * The witness calculator. If neither this nor `nativeWitness` is set, each task must supply its own
+   * witness.
+   */
   readonly wasm?: string | undefined;
-  /** Pools calculate the witnesses with a command of their provers file. */
+  /** Whether pools compute witnesses with a command from their provers file. */
   readonly nativeWitness?: boolean | undefined;
   readonly zkey: string;
   readonly key?: string | undefined;
@@ -47,7 +53,7 @@ export interface Addition extends Target {
 export interface Defined {
   readonly definition: CircuitDefinition;
   readonly warnings: readonly string[];
-  /** The public signals of the proof that `--try` has made. */
+  /** The public signals of the trial proof, if `--try` was passed. */
   readonly tried?: readonly TriedSignal[] | undefined;
 }
 
@@ -117,7 +123,10 @@ export async function define(options: Addition): Promise<Defined> {
   }
 }
 
-/** Signals never change under a name, so a circuit that has its lists of buses as whole signals keeps them. */
+/**
+ * Matches the signal layout of an existing registration. A circuit's signals are immutable, so if it was
+ * registered with each bus array as a single signal, we keep that layout.
+ */
 async function asRegistered(
   found: Signal[],
   options: Addition,
@@ -127,7 +136,7 @@ async function asRegistered(
   const circuit = await clientFor(options).circuits.get(options.name).catch(ignoring("circuit-unknown"));
   const stored = (circuit?.source === "registered" && circuit.signals) || [];
   if (!whole.every(({ name }, i) => name === stored[i]?.name)) return { signals: found, warnings: [] };
-  // Release 0.1.0 did not recognise a list of buses inside a bus as an input.
+  // Release 0.1.0 didn't recognize a bus array nested in another bus as an input.
   const unbound = whole.filter(
     ({ name, from }, i) => from === "input" && !stored[i]?.from && !found.some((one) => one.name === name),
   );
@@ -140,7 +149,7 @@ async function asRegistered(
   };
 }
 
-/** Checks the definition as the cluster will, so that a mistake shows before a long proof or upload. */
+/** Validates a definition the same way as the cluster, to catch mistakes before a long proof or upload. */
 export function checked(name: string, body: unknown) {
   const refused = (reason: string) => new Problem(`${sentence(reason)}\n${name} was not registered.`);
   const { data, error } = circuitDefinition.safeParse(body);
@@ -160,7 +169,7 @@ function verifyingKey(
   if (!Number.isInteger(given?.nPublic)) {
     throw new Problem(`${file} is not a verifying key. Create one with ${command}, or leave out --key.`);
   }
-  // A curve has several names, so keys are compared by their points alone.
+  // Leave the curve's name out of the comparison, because it has several aliases.
   const { curve, ...rest } = verifying_key;
   if (Object.entries(rest).every(([field, value]) => isDeepStrictEqual(given[field], value)))
     return { ...given, curve };
@@ -175,7 +184,7 @@ async function publicSignals(
   const { sym, unchecked, wasm } = options;
   if (options.public !== undefined) {
     const listed = listedSignals(options.public, total, calculator);
-    // A calculator has confirmed the order already.
+    // If there is a witness calculator, `listedSignals` has already checked the order.
     const found = calculator === undefined ? symbolsNear(options) : [];
     for (const file of sym === undefined ? found : [sym]) await assertOrder(listed, file, sym !== undefined);
     return listed;
@@ -211,7 +220,10 @@ function symbolsOf({ sym, wasm, key, zkey }: Addition): string | undefined {
     .find(existsSync);
 }
 
-/** Keys are called `age.zkey`, `age_final.zkey` or `age.groth16.zkey`, and circom writes `age.sym`. */
+/**
+ * Looks for a `.sym` file next to the zkey, such as `age.sym` for `age.zkey`, `age_final.zkey` or
+ * `age.groth16.zkey`.
+ */
 function symbolsNear({ name, zkey }: Addition): readonly string[] {
   if (isUrl(zkey)) return [`${name}.sym`].filter(existsSync);
   const stem = basename(zkey, ".zkey");

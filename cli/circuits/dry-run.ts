@@ -1,6 +1,8 @@
 /**
- * `circuits add --dry-run`: what a registration would say, without taking the name. A name cannot be given back, because routers and
- * pools keep a definition by its name, and would check and prove the tasks of a new circuit with the old one.
+ * `circuits add --dry-run`: previews a registration without claiming the name.
+ *
+ * A name can never be released, because routers and pools cache definitions by name. They would use the old
+ * definition to prove and verify the new circuit's tasks.
  */
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
@@ -27,14 +29,20 @@ export async function describeAll(
   return files;
 }
 
-/** Every release refuses this name, after it has checked the token, the form, its verifiers and its file store. */
+/**
+ * A reserved circuit name that is safe for a test registration. Every release rejects it, but only after
+ * checking the token, the request's schema, and its own verifiers and file store.
+ */
 const RESERVED = "batch";
 
 async function askCluster(client: Client, definition: unknown): Promise<void> {
   await client.circuits.put(RESERVED, definition as CircuitDefinition).catch(ignoring("circuit-exists"));
 }
 
-/** @throws {Problem} for what the cluster would refuse */
+/**
+ * Returns the circuit that registering `body` would create.
+ * @throws {Problem} If the cluster would reject the registration.
+ */
 export async function dryRun(client: Client, name: string, body: unknown): Promise<RegisteredCircuit> {
   const named = identifier.safeParse(name);
   if (!named.success) throw new Problem(`The circuit's name ${named.error.issues[0]?.message}.`);
@@ -42,7 +50,7 @@ export async function dryRun(client: Client, name: string, body: unknown): Promi
   const { definition, check } = checked(name, body);
   const vk_hash = vkHash(definition);
   const known = await client.circuits.get(name).catch(ignoring("circuit-unknown"));
-  // Only the cluster knows the hash of a file that is named by its id.
+  // We can't compare files that are referenced by ID, because only the cluster knows their hashes.
   const isComparable = Object.values(definition.artifacts).every(({ sha256 }) => sha256);
   const differs = (other: object): boolean =>
     isComparable && immutablePart(other as CircuitDefinition) !== immutablePart(definition);

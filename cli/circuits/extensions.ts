@@ -1,13 +1,16 @@
-/** The extension of a file that the command uploads. Provers such as `bb` choose a file's format by it. */
+/** Preserves the extensions of uploaded files, which provers such as `bb` use to detect the format. */
 import { extname } from "node:path";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { FILE_EXTENSION } from "../../src/proofs/systems/fields.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
 
-/** The answer is cached, so that a command with many uploads asks once. */
+/** Caches each cluster's support for extensions, so that a command with many uploads checks only once. */
 const answers = new WeakMap<Client, Promise<boolean>>();
 
-/** An older cluster refuses a file with this field. If the cluster does not answer, the request with the file will say so. */
+/**
+ * Checks whether the cluster accepts the `extension` field, which older releases reject. If the check fails,
+ * we assume that it does and let the real request report the error.
+ */
 function takesExtensions(client: Client): Promise<boolean> {
   const answer =
     answers.get(client) ??
@@ -22,13 +25,18 @@ function takesExtensions(client: Client): Promise<boolean> {
   return answer;
 }
 
-/** Returns the field `extension` for a reference to this file, if the cluster accepts the extension of its name. */
+/**
+ * Returns the `extension` field for a file reference, or an empty object if the cluster wouldn't accept it.
+ */
 export async function extensionField(client: Client, path: string): Promise<{ readonly extension?: string }> {
   const extension = extname(path);
   return FILE_EXTENSION.test(extension) && (await takesExtensions(client)) ? { extension } : {};
 }
 
-/** @param files as they were uploaded from the paths with the same names */
+/**
+ * Adds an extension to each file reference.
+ * @param files The uploaded files, with the same keys as `paths`.
+ */
 export async function withExtensions<File extends object>(
   client: Client,
   paths: NamedPaths,

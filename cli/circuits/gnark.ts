@@ -1,4 +1,4 @@
-/** The definition of a circuit from gnark's verifying key: its binary file or its JSON, of Groth16 or PLONK. */
+/** Builds a circuit definition from a gnark Groth16 or PLONK verifying key, in binary or JSON format. */
 import { readFileSync } from "node:fs";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { parseJson } from "../../src/api/json-file.ts";
@@ -42,7 +42,7 @@ export async function defineGnark(options: GnarkAddition): Promise<Defined> {
   const system = verifying_key.protocol as "groth16" | "gnark-plonk";
   const signals = withContext(publicSignals(options, Number(verifying_key.nPublic)), options);
   const { definition } = checked(name, { system, verifying_key, commitment_hash, signals, setup });
-  // gnark's contracts for PLONK always use the default.
+  // Warn only for Groth16, because gnark's PLONK contracts always use the default hash.
   const isGuess =
     system === "groth16" &&
     commitment_hash === undefined &&
@@ -50,7 +50,7 @@ export async function defineGnark(options: GnarkAddition): Promise<Defined> {
   return { definition, warnings: isGuess ? [DEFAULT_HASH] : [] };
 }
 
-/** Unlike the router, the command has the time for any number of compressed points. */
+/** Parses a binary or JSON key. Unlike the router, the CLI can afford to decompress any number of points. */
 function keyIn(bytes: Uint8Array): Fields {
   const key = jsonIn(bytes) ?? (isPlonkKey(bytes) ? plonkKey : groth16Key)(new Decoder(bytes, "the key"));
   rejectSnarkjsKey(key);
@@ -64,13 +64,17 @@ function jsonIn(bytes: Uint8Array): unknown {
     return parseJson(bytes);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    // In a binary key, this first byte would mark a point as infinity. So the file is damaged JSON.
+    // A binary key wouldn't start with `{`, which encodes the point at infinity, so this is malformed JSON.
     if (bytes[0] === "{".charCodeAt(0)) throw new Malformed(error.message);
     return undefined;
   }
 }
 
-/** A key has no names, and gnark does not tell inputs from outputs. So the list must be whole: a gap would shift the others. */
+/**
+ * Builds the public signals from `--public` and `--outputs`. A gnark key has no variable names and doesn't
+ * distinguish inputs from outputs. The list must be complete, because an omission would shift the later
+ * variables.
+ */
 function publicSignals(
   { public: list, outputs = "", unchecked }: GnarkAddition,
   total: number,

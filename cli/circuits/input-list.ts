@@ -7,7 +7,10 @@ import { RULE } from "../../src/state-machine/rules.ts";
 import type { Calculator } from "../../worker-sim/prover/calculator/calculator.ts";
 import { readSymbols, sizeOf } from "./signals.ts";
 
-/** Returns undefined unless the file lists exactly the calculator's inputs, and a cluster would accept the list. */
+/**
+ * Returns the circuit's inputs, or undefined if the file doesn't match the witness calculator's inputs or a
+ * cluster would reject the list.
+ */
 export async function readInputList(
   file: string,
   publicCount: number,

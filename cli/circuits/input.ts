@@ -1,4 +1,7 @@
-/** Reads one input, as the user wrote it: the fields of the circuit, or a whole request with `input` in it. */
+/**
+ * Parses a task input supplied by the user: either the circuit's fields, or a complete request with an
+ * `input` field.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
@@ -12,7 +15,10 @@ class InputIsArray extends SyntaxError {}
 
 export const isProverToml = (name: string): boolean => /\.toml$/i.test(name);
 
-/** @throws {SyntaxError} whose message continues a sentence like "The input …", and quotes nothing of it */
+/**
+ * Parses an input as a JSON object.
+ * @throws {SyntaxError} With a message that completes "The input …" and never quotes the input.
+ */
 export function parseInput(source: Uint8Array | string): object {
   if (source.length === 0) throw new SyntaxError("is empty");
   let value: unknown;
@@ -27,7 +33,10 @@ export function parseInput(source: Uint8Array | string): object {
   return value;
 }
 
-/** A TOML file is always a bare input, like Noir's Prover.toml. @throws {SyntaxError} as {@link parseInput} does */
+/**
+ * Parses a JSON or TOML input file. TOML is always treated as a bare input, like Noir's Prover.toml.
+ * @throws {SyntaxError} See {@link parseInput}.
+ */
 export function parseInputFile(name: string, source: Uint8Array | string): object {
   if (!isProverToml(name)) return parseInput(source);
   try {
@@ -53,7 +62,7 @@ function contentOf(argument: string): Uint8Array | string {
   }
 }
 
-/** @param argument JSON, `@file`, or `-` for standard input */
+/** Reads an input from a command-line argument: inline JSON, `@file`, or `-` for stdin. */
 export function readInput(argument: string): object {
   const content = contentOf(argument);
   try {
@@ -64,7 +73,10 @@ export function readInput(argument: string): object {
   }
 }
 
-/** Quotes the argument only if it is a path, because anything else may be a private input. */
+/**
+ * Explains why an input couldn't be parsed. Quotes the argument only if it is a path, because anything else
+ * may be a private input.
+ */
 function mistakeIn(argument: string, error: SyntaxError): string {
   const file = argument.startsWith("@") ? argument.slice(1) : undefined;
   const fact = `${file ?? "The input"} ${error.message}.`;

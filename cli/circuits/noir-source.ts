@@ -1,4 +1,4 @@
-/** Opens a compiled Noir program, as nargo or noir_wasm has written it. */
+/** Opens a Noir program compiled by nargo or noir_wasm. */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod";
@@ -8,10 +8,13 @@ import { isUrl, openSource, reading, type Source } from "./source.ts";
 
 const wasmOutput = z.object({ program: z.looseObject({ bytecode: z.string() }) });
 
-/** noir_wasm returns `{program, warnings}`. bb and the pools read only the program, so that becomes a file of its own in `scratch`. */
+/**
+ * Opens a program, unwrapping noir_wasm's `{program, warnings}` output into a file in `scratch`. bb and the
+ * pools can read only the bare program.
+ */
 export async function openNoirSource(given: string, scratch: string): Promise<Source> {
   const source = await openSource(given, scratch);
-  // The reader of the program reports a file that is not JSON.
+  // Ignore invalid JSON here. `readProgram` reports it later.
   const content = await readFile(source.path)
     .then(parseJson)
     .catch(() => undefined);

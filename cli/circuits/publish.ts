@@ -1,4 +1,4 @@
-/** Puts a file of a circuit where provers can download it. */
+/** Makes a circuit's files available for provers to download. */
 
 import { copyFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -15,10 +15,10 @@ import { stateRootOf } from "../system/directories.ts";
 import { extensionField } from "./extensions.ts";
 import { isUrl, type Source } from "./source.ts";
 
-/** These codes say that the cluster stores no files. A cluster with older code answers `not-found`. */
+/** The error codes that mean the cluster has no file store. Older releases return `not-found`. */
 const NO_STORE: readonly string[] = ["no-file-store", "not-found"];
 
-/** The entry of a file in a dry run, which uploads nothing. */
+/** Returns a placeholder file reference for a dry run, which doesn't upload anything. */
 export function unpublished({ sha256, bytes }: Pick<Source, "sha256" | "bytes">) {
   return { url: `https://dry-run.invalid/${sha256}`, sha256, bytes };
 }
@@ -26,7 +26,7 @@ export function unpublished({ sha256, bytes }: Pick<Source, "sha256" | "bytes">)
 /** Fails as an upload would on a cluster without a file store. */
 export async function requireStore(client: Client): Promise<void> {
   await client.files.list({ limit: 1 }).catch((error: unknown) => {
-    // A cluster with older code stores files, but does not list them.
+    // Ignore other API errors, because older releases can store files but can't list them.
     if (!(error instanceof ClientError) || error.code === "no-file-store") throw error;
   });
 }
@@ -48,7 +48,7 @@ export async function publish(
   return { ...file, ...(await extensionField(clientFor(target), name)) };
 }
 
-/** Returns the target's cluster if `troika start` runs it. */
+/** Returns the target cluster if it is a local one run by `troika start`. */
 export function localClusterOf(target: Target): ReturnType<typeof runningAt> {
   const address = urlOf(target);
   const stateRoot = stateRootOf(target);
@@ -63,7 +63,8 @@ async function place(
 ): Promise<Published> {
   if (isUrl(given)) return { url: given, sha256, bytes };
   const local = localClusterOf(target);
-  // Older pools download without their token, so a local cluster with tokens serves a copy to everyone on this machine.
+  // Older pools don't send a token when downloading. So for a local cluster that requires tokens, skip the
+  // upload and serve a copy that anyone on this machine can read.
   if (local === undefined || currentToken() === undefined) {
     const client = clientFor(target);
     try {

@@ -1,4 +1,7 @@
-/** The settings of a circuit that can change under its name. A registration replaces them all, so `circuits add` repeats the present ones. */
+/**
+ * Handles a circuit's mutable settings. Re-registering a circuit replaces all of them, so `circuits add`
+ * resends the current values.
+ */
 import { UsageProblem } from "../../process/problem.ts";
 import type { RegisteredCircuit } from "../../src/api/circuits.ts";
 import { ignoring } from "../../src/client/errors.ts";
@@ -6,7 +9,7 @@ import type { Client } from "../../src/client/index.ts";
 import { RUNTIME_MS_MAX } from "../../src/proofs/systems/fields.ts";
 
 export interface SettingFlags {
-  /** In milliseconds. */
+  /** The time limit per attempt in milliseconds, or "none" to remove it. */
   readonly maxRuntime?: number | "none";
   readonly setup?: string | undefined;
 }
@@ -25,7 +28,10 @@ export async function registeredAs(client: Client, name: string): Promise<Regist
   return circuit?.source === "registered" ? circuit : undefined;
 }
 
-/** The fields that override those of the definition. `kept` has the values of absent flags. */
+/**
+ * Returns the settings to merge into a definition. For flags that weren't passed, uses the values of the
+ * existing circuit, `kept`.
+ */
 export function settingsOf({ maxRuntime, setup }: SettingFlags, kept: RegisteredCircuit | undefined): object {
   return {
     ...(kept && { description: kept.description, setup: kept.setup, max_runtime_ms: kept.max_runtime_ms }),

@@ -1,5 +1,6 @@
-// The public signals of a circuit: its outputs, and then its public inputs. Their names come from a `.sym` file or from
-// `--public`. The witness calculator confirms each input's place, because an input with a wrong name would be the prover's choice.
+// Determines a circuit's public signals: its outputs, followed by its public inputs. The names come from a
+// `.sym` file or `--public`. We check each input's position with the witness calculator, because a prover
+// could choose any value for a misnamed input.
 
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { rootOf } from "../../src/proofs/signal-input.ts";
@@ -23,13 +24,18 @@ export function unnamedSignals(count: number): readonly Signal[] {
   return Array.from({ length: count }, (_, at) => ({ name: `signal_${at}`, count: 1 }));
 }
 
-/** Names the signals as release 0.1.0 did, for which a list of buses is one signal: `p` stands for `p[0].x` and `p[1].x`. */
+/**
+ * Merges each bus array into one signal, as release 0.1.0 did. For example, `p[0].x` and `p[1].x` become `p`.
+ */
 export function withWholeLists(signals: readonly Signal[]): readonly Signal[] {
   const lists = Map.groupBy(signals, ({ name }) => name.replace(/\[.*/, ""));
   return Array.from(lists, ([name, fields]) => ({ ...fields[0], name, count: sizeOf(fields) }));
 }
 
-/** `calculator` is undefined for circom 1 and for a witness-only circuit, where the names cannot be confirmed. */
+/**
+ * Builds the public signals from the `--public` list.
+ * @param calculator Used to verify the names. Undefined for circom 1 and witness-only circuits.
+ */
 export function listedSignals(
   list: string,
   total: number,
@@ -85,8 +91,10 @@ async function* linesOf(file: string): AsyncGenerator<string> {
 }
 
 /**
- * Lines are `label,witness,component,name`, and the outputs and inputs of the main component come first. Only these are read,
- * because a file can have hundreds of megabytes. Witness 0 is the constant 1, and the public signals follow it.
+ * Reads the main component's outputs and inputs from a `.sym` file. They come first, so we skip the rest,
+ * which can be hundreds of megabytes.
+ *
+ * Each line is `label,witness,component,name`. Witness 0 is the constant 1, and the public signals follow it.
  */
 export async function readSymbols(file: string, total: number, input_size: number) {
   const public_names = new Map<number, string>();
@@ -131,24 +139,27 @@ export async function symbolSignals(
     signals.push({ name, count, ...(place && { from: "input" }) });
     index += count;
   }
-  // If the first public input was renamed, it looks like an output, and only the number of inputs shows it.
+  // If the first public input was renamed, it looks like an output. We can detect that only by counting the
+  // inputs.
   let named = sizeOf(signals.filter(({ from }) => from === "input"));
   for (const [name, count] of others) {
     const place = locate(name);
     if (place === undefined) break;
-    // Locating a circuit's only input runs the circuit, and then an output may be a copy of that input.
+    // Skip this check if there is only one input. Setting it runs the circuit, so we may have located an
+    // output that copies it.
     if (place.index !== undefined && input_size > 1) throw stale(`the input ${name} is public in the wasm`);
     named += count;
   }
-  // Someone may have written a file with only the public signals.
+  // Allow a handwritten file that lists only the public signals.
   if (others.size > 0 && named !== input_size)
     throw stale(`it lists ${named} of the ${input_size} input values`);
   return signals;
 }
 
 /**
- * Throws unless the `.sym` file has each listed input at its place.
- * @param is_given false for a file that was only found nearby. It is ignored unless it has all the names, because it may be of another circuit
+ * Throws unless the listed inputs match their positions in the `.sym` file.
+ * @param is_given False if we found the file ourselves. It may then belong to a different circuit, so we
+ *   ignore it unless it contains all the names.
  */
 export async function assertOrder(listed: readonly Signal[], file: string, is_given: boolean): Promise<void> {
   const total = sizeOf(listed);

@@ -1,4 +1,4 @@
-/** A file of a circuit, given as a path or a URL. */
+/** Opens circuit files that the user specifies by path or URL. */
 
 import { createHash, randomUUID } from "node:crypto";
 import { createWriteStream } from "node:fs";
@@ -25,7 +25,7 @@ export interface Source {
 
 export const isUrl = (text: string): boolean => /^https?:\/\//.test(text);
 
-/** @throws {Problem} that names the file */
+/** Runs `read`, and converts any error into a {@link Problem} that mentions the file. */
 export async function reading<Content>(given: string, read: () => Promise<Content>): Promise<Content> {
   try {
     return await read();
@@ -37,7 +37,10 @@ export async function reading<Content>(given: string, read: () => Promise<Conten
   }
 }
 
-/** Each chunk of a local file is overwritten by the next. */
+/**
+ * Streams a local file or URL. For local files the buffer is reused, so each chunk is valid only until the
+ * next one.
+ */
 export async function* chunksOf(given: string): AsyncGenerator<Uint8Array> {
   if (!isUrl(given)) {
     const file = await open(given);

@@ -1,4 +1,4 @@
-/** What `circuits add` does only for SP1's programs. */
+/** The SP1-specific checks of `circuits add`. */
 import { open } from "node:fs/promises";
 import { Problem } from "../../process/problem.ts";
 import type { NamedPaths } from "../connection/transfers.ts";
@@ -6,7 +6,7 @@ import { reading } from "./source.ts";
 
 const ELF_NAME = /(^|[-_])elf$/;
 const MAGIC = "\x7fELF";
-/** `e_machine` of the ELF header. */
+/** The offset of `e_machine` in an ELF header, and its value for RISC-V. */
 const MACHINE = { at: 18, risc_v: 243 };
 
 async function headerOf(path: string): Promise<Buffer> {
@@ -16,8 +16,9 @@ async function headerOf(path: string): Promise<Buffer> {
 }
 
 /**
- * Checks the artifacts with names such as `elf` and `parent_elf`, because a circuit's name and files are permanent.
- * @throws {Problem}
+ * Checks that artifacts such as `elf` and `parent_elf` are RISC-V ELF files, because a circuit's files can't
+ * be changed after registration.
+ * @throws {Problem} If one isn't.
  */
 export async function checkGuests(definition: unknown, artifacts: NamedPaths = {}): Promise<void> {
   if (!("program_vkey" in Object(definition))) return;

@@ -1,11 +1,11 @@
 import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 
-/** Tells the field `files` of a request from a circuit's signal with the same name. */
+/** Checks whether `files` contains file references, as opposed to being a circuit signal with that name. */
 export function namesFiles({ files }: { readonly files?: unknown }): boolean {
   return Object.values(files ?? {}).some((file) => file?.file_id !== undefined || file?.url !== undefined);
 }
 
-/** Tells the field `sealed` of a request from a circuit's signal with the same name. */
+/** Checks whether `sealed` contains an envelope, as opposed to being a circuit signal with that name. */
 export function isSealed({ sealed }: { readonly sealed?: unknown }): boolean {
   return typeof (Object(sealed).envelope ?? Object(sealed).Envelope) === "string";
 }
@@ -14,7 +14,10 @@ export function namesParents({ after }: { readonly after?: unknown }): boolean {
   return Object.values(after ?? {}).some((id) => /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id));
 }
 
-/** A file for a registered circuit is a whole submission, or only its `input`, like the `input.json` of snarkjs. */
+/**
+ * Normalizes the user's input for a registered circuit. It can be a complete submission or just the `input`
+ * field, like snarkjs's `input.json`.
+ */
 export function registeredSubmission(given: object): { readonly input: object; readonly expect?: unknown } {
   const input =
     "input" in given && given.input !== null

@@ -1,4 +1,4 @@
-/** `--try`: proves and verifies one input on this machine, with the steps of a real task. */
+/** `--try`: proves and verifies one input locally, following the same steps as a real task. */
 
 import { join } from "node:path";
 import { readJson } from "../../process/files/read-json.ts";
@@ -68,9 +68,9 @@ async function inputOfWitness(
 }
 
 /**
- * Returns the public signals of the proof, and warnings.
- * @param file has an input, or a witness if the circuit has no calculator
- * @throws {Problem} unless the proof is valid
+ * Runs a trial proof, and returns its public signals and any warnings.
+ * @param file An input file, or a witness if the circuit has no witness calculator.
+ * @throws {Problem} If the trial doesn't produce a valid proof.
  */
 export async function tryCircuit(
   candidate: Candidate,
@@ -82,7 +82,7 @@ export async function tryCircuit(
   const stated = witness === undefined ? undefined : await inputOfWitness(witness, signals);
   const submission = registeredSubmission(stated ? { input: stated } : Object(readJson(file)));
   const receiver = signals.find(({ from }) => from === "context");
-  // A finished witness has its context already.
+  // A precomputed witness already contains its context, so use that value.
   const context =
     (receiver && stated?.[receiver.name]?.[0]) ?? taskContext(name, vkHash(definition), TASK_ID);
   const result = statementOf(definition, { ...submission, context });
@@ -90,7 +90,7 @@ export async function tryCircuit(
   const { public_inputs, warnings = [] } = result.statement;
   const input = { ...submission.input, ...(receiver && { [receiver.name]: context }) };
   const expected = elementNames(signals).map((name, i) => ({ name, value: public_inputs[i] ?? null }));
-  // A pool reads these parts of the files before it accepts the circuit's tasks.
+  // Check that estimation works on these files, because a pool runs it before accepting the circuit's tasks.
   await reading("A file of the circuit", () => estimateOf(files, { rapidsnark: false, built_in: true }));
   const logging = { log_file: join(candidate.scratch, "circuit.log"), original_wasm: true };
   const threads = startThreads(1);

@@ -1,4 +1,7 @@
-/** Asks each address of a cluster separately, because a client with failover believes the first that answers. */
+/**
+ * Checks each of a cluster's addresses separately. A client with failover would hide problems by using the
+ * first one that responds.
+ */
 import type { Health } from "../../src/api/cluster.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { otherRefusals } from "../../src/api/refusals.ts";
@@ -18,7 +21,10 @@ export interface Answered {
   readonly error?: undefined;
 }
 
-/** The health needs no token, so an address that refuses the token still tells it. */
+/**
+ * The result of checking one address. `health` can be present even if our token was rejected, because that
+ * endpoint needs no token.
+ */
 export type Survey =
   | Answered
   | { readonly url: string; readonly health: Health | undefined; readonly error: ClientError };
@@ -39,7 +45,10 @@ async function viewOf(client: Client, name: string): Promise<View> {
   }
 }
 
-/** @param client has only the address `url` */
+/**
+ * Fetches the health of the cluster and its replicas through one address.
+ * @param client A client configured with only `url`.
+ */
 export async function survey(url: string, client: Client): Promise<Survey> {
   const asked = client.health();
   try {
@@ -52,11 +61,14 @@ export async function survey(url: string, client: Client): Promise<Survey> {
   }
 }
 
-/** Says which addresses lead to which cluster, if there are several clusters. An older release names no founding. */
+/**
+ * Returns a message if the addresses lead to different clusters. Older releases are skipped, because they
+ * don't report a `founding_id`.
+ */
 export function splitOf(seen: readonly Pick<Survey, "url" | "health">[]): string | undefined {
   const urls = new Map<string, readonly string[]>();
   for (const { url, health } of seen) {
-    // If no replica answers, the health has only a status and a reason.
+    // If no replica responded, the health report contains only a status and a reason.
     const founding = health?.raft?.founding_id;
     if (founding !== undefined) urls.set(founding, [...(urls.get(founding) ?? []), url]);
   }
@@ -65,7 +77,10 @@ export function splitOf(seen: readonly Pick<Survey, "url" | "health">[]): string
   return `the addresses lead to different clusters (${parts.join(", ")}), and each knows only its own tasks`;
 }
 
-/** A host that comes back from an old image of its disk has the right founding, but may lead a cluster of its own. */
+/**
+ * Returns a message if healthy addresses disagree about the membership. A host restored from an old disk
+ * image has the right `founding_id`, but may be leading a separate cluster.
+ */
 function forkOf(all: readonly Survey[]): string | undefined {
   const healthy = all
     .filter((seen) => seen.error === undefined)
@@ -84,7 +99,10 @@ function statusOf({ status, reason }: Health): string {
   return typeof reason === "string" ? `${status}: ${reason}` : status;
 }
 
-/** The cluster's health is that of its leader. The summary also names unwell replicas, for an operator who stops one after the other. */
+/**
+ * Summarizes the cluster's health. The reported status reflects only the leader, so we also list unhealthy
+ * replicas, which an operator needs to know during a rolling restart.
+ */
 function summaryOf({ health, group, replicas }: Answered): string {
   const { degraded, warnings, file_store_error } = group;
   const refusals = otherRefusals(group);
@@ -105,7 +123,10 @@ function summaryOf({ health, group, replicas }: Answered): string {
     : `degraded: the cluster cannot tolerate another failure, because ${degraded}`;
 }
 
-/** The hosts get a new file of tokens one after the other, so a refused token alone is no failure. */
+/**
+ * Summarizes the health seen at one address. A rejected token alone isn't a failure, because a new token file
+ * is rolled out one host at a time.
+ */
 export function summaryAt(seen: Survey): string {
   if (seen.error === undefined) return summaryOf(seen);
   if (seen.error.code === "unauthorized" && seen.health !== undefined) return statusOf(seen.health);
@@ -113,8 +134,10 @@ export function summaryAt(seen: Survey): string {
 }
 
 /**
- * @param shown the address whose view is printed
- * @param is_token_of_host the token belongs to one host, so other hosts are expected to refuse it
+ * Combines the results from all addresses into a summary and warnings.
+ * @param shown The address whose details will be printed.
+ * @param is_token_of_host Whether the token belongs to a single host, so that the others are expected to
+ *   reject it.
  */
 export function verdictOf(
   shown: Answered,
@@ -129,7 +152,7 @@ export function verdictOf(
       .filter(({ error }) => error?.code === "unauthorized" && !is_token_of_host)
       .map(({ url }) => `${url} rejects this token, which ${shown.url} accepts`),
   ];
-  // A member's address can lead to another cluster too.
+  // Check the replicas too, since a peer address can also lead to a different cluster.
   const members = shown.replicas.flatMap((view) => ("health" in view ? [{ ...view, url: view.name }] : []));
   const split = splitOf(all) ?? splitOf(members) ?? forkOf(all);
   if (split !== undefined) return { summary: `unhealthy: ${split}`, warnings };

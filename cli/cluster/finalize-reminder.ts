@@ -1,10 +1,13 @@
-/** Reminds an operator who has installed this release that its rules are not in force yet. */
+/** Reminds the operator to finalize an upgrade, which activates this release's state machine version. */
 import type { Health } from "../../src/api/cluster.ts";
 import { NOT_FINALIZED } from "../../src/api/members.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { print } from "../terminal/output.ts";
 
-/** The installation has succeeded, so a cluster that does not answer this call is no error. */
+/**
+ * Prints the reminder if needed. A failed health check is ignored, because the installation itself has
+ * succeeded.
+ */
 export async function remindOfFinalizing(asked: Promise<Partial<Health>>): Promise<void> {
   const raft = await asked.then(
     (health) => health.raft,

@@ -14,7 +14,10 @@ const namesOf = (entries: readonly TokenEntry[]): readonly string[] => [
   ...new Set(entries.map(({ name }) => name)),
 ];
 
-/** An old copy of the file can have a token that was removed from the variable, and must not bring it back. */
+/**
+ * Checks that the cluster still lists this token. An outdated copy of the file must not revive one that was
+ * removed from `TROIKA_TOKENS`.
+ */
 function isListed(entry: TokenEntry, listed: Listed): boolean {
   return listed.some(
     ({ name, role, circuits, expires }) =>
@@ -25,7 +28,10 @@ function isListed(entry: TokenEntry, listed: Listed): boolean {
   );
 }
 
-/** A moved secret works on every host, so moving one that some hosts lack could revive it after a leak. */
+/**
+ * Returns the names of tokens that exist on only some hosts. A moved secret works on every host, so moving
+ * one of these could revive a leaked secret.
+ */
 async function namesOnSomeHosts(client: Client, listed: Listed): Promise<ReadonlySet<string>> {
   if (listed.every(({ hosts }) => hosts === undefined)) return new Set();
   const { members } = await orAdvice("Nothing was moved", client.cluster.get());

@@ -1,11 +1,11 @@
-/** The roles of replicas as tables show them. */
+/** Determines the role to display for each replica. */
 import type { Health } from "../../src/api/cluster.ts";
 
 /**
- * An idle replica that has led says that it leads until it hears of a newer leader, also after a restart. It is a follower if another
- * replica knows a leader of a later term.
- *
- * @param all what the replicas that answer say
+ * Returns a replica's role, correcting for stale leaders. An idle former leader keeps claiming leadership
+ * until it hears from its successor, even across restarts. We show it as a follower if another replica knows
+ * of a leader in a later term.
+ * @param all The health reports of all replicas that responded.
  */
 export function roleOf({ raft }: Health, all: readonly Health[]): string {
   const led = all.filter((health) => health.raft.leader_id !== "").map((health) => health.raft.term);

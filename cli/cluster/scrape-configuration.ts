@@ -1,4 +1,7 @@
-/** The files with which Prometheus scrapes each replica. It resolves the paths in them from their own folder. */
+/**
+ * Generates the Prometheus configuration for scraping each replica. Paths in it are relative to the
+ * configuration's directory.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { getCACertificates } from "node:tls";
@@ -42,7 +45,7 @@ async function scrapeAddresses(
   for (const [name, hostname] of hostnames) {
     const direct = urls.filter((url) => url.hostname === hostname);
     const confirmed = urls.filter((_, at) => hosts[at] === name);
-    // A host's own address is better than a public name, which can be pointed elsewhere.
+    // Prefer a host's own address to a public name, which can be pointed elsewhere.
     chosen.set(
       name,
       confirmed.find((url) => direct.includes(url)) ??
@@ -93,7 +96,8 @@ export async function scrapeFiles(
   return {
     [SCRAPE_FILE]: `${lines.join("\n")}\n`,
     "alerts.yml": readFileSync(join(INSTALLATION, "deploy/alerts.yml"), "utf8"),
-    // Prometheus trusts only this file, and a host or its proxy may have a public certificate.
+    // Include the default CAs, because Prometheus trusts only this file and a host or proxy may use a public
+    // certificate.
     ...(authority !== undefined && {
       [TRUSTED_FILE]: `${authority}${getCACertificates("default").join("\n")}\n`,
     }),

@@ -1,4 +1,7 @@
-/** The folder of `token --out` for a token of the cluster. It is marked until the cluster has confirmed the token, so that a repeat can finish it. */
+/**
+ * Writes the `token --out` directory for a cluster-stored token. A marker file remains in it until the
+ * cluster confirms the token, so that rerunning an interrupted command can finish the job.
+ */
 import { existsSync, lstatSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { isLoopback } from "../../src/api/loopback.ts";
@@ -18,10 +21,12 @@ type Members = ClusterView["members"];
 const UNCONFIRMED = "unconfirmed";
 
 /**
- * The addresses for another machine. Root's commands reach an installed host at a local address, which its public ones replace. If there
- * are fewer addresses than hosts and one is a host's own, the other hosts are added with the same port. Any other address belongs to a
- * proxy or to Cloudflare.
- * @param host the directory of this machine's host
+ * Returns the cluster's addresses for use from another machine.
+ *
+ * Root's commands reach an installed host at a local address, so we replace that with its public ones. If
+ * there are fewer addresses than hosts and one points directly at a host, we add the other hosts with the
+ * same port. Any other address is assumed to be a proxy or Cloudflare.
+ * @param host The data directory of the host on this machine.
  */
 export async function allAddresses(given: readonly string[], members: Members, host = PATHS.host) {
   const settings = existsSync(join(host, "host.json"))
@@ -48,21 +53,25 @@ export class TokenFolder {
   readonly path: string;
   readonly #request: string;
 
-  /** @param request what the command asks of which cluster */
+  /**
+   * @param request The command's target cluster and options, used to recognize a rerun of the same command.
+   */
   constructor(path: string, request: object) {
     this.path = path;
     this.#request = JSON.stringify(request);
   }
 
   /**
-   * Returns the token that the same command has left unconfirmed, or undefined if there is no folder.
-   * @throws {Problem} for any other folder
+   * Returns the unconfirmed token from an earlier run of the same command, or undefined if the directory
+   * doesn't exist.
+   * @throws {Problem} If the directory exists for any other reason.
    */
   unconfirmedToken(): Promise<string | undefined> {
     return asOwnerOf(dirname(this.path), () => {
       if (!existsSync(this.path)) return undefined;
       const [stats, mark] = [lstatSync(this.path), join(this.path, UNCONFIRMED)];
-      // Another user could have prepared a folder with a token that they know.
+      // Check the owner and mode, because another user could have planted a directory with a token that they
+      // know.
       const isOwn = [process.geteuid?.(), Number(process.env.SUDO_UID)].includes(stats.uid);
       const isPrivate = stats.isDirectory() && isOwn && (stats.mode & 0o077) === 0;
       if (!isPrivate || !existsSync(mark) || readFileSync(mark, "utf8") !== this.#request)

@@ -1,4 +1,7 @@
-/** `token` without `--file`: the tokens that a cluster stores. The secret is made here, and the cluster gets only its hash. */
+/**
+ * `token` without `--file`: manages the tokens stored in the cluster. Secrets are generated locally, and the
+ * cluster receives only their hashes.
+ */
 import { hash } from "node:crypto";
 import { join } from "node:path";
 import { commandLine } from "../../process/installation.ts";
@@ -40,7 +43,7 @@ const notFinalized = (what: string): Problem =>
     `The cluster can't store tokens until its upgrade is finalized. ${what}. Once you no longer need to roll back, run \`${commandLine("cluster finalize")}\`. ${USE_FILE}`,
   );
 
-/** Like `orProblem`, and says what to do if the cluster cannot store tokens. */
+/** Like `orProblem`, but also explains what to do if the cluster can't store tokens. */
 export function orAdvice<Result>(what: string, call: Promise<Result>): Promise<Result> {
   const advised = call.catch((error: unknown) => {
     if (hasCode(error, "not-found"))
@@ -57,7 +60,10 @@ export function orAdvice<Result>(what: string, call: Promise<Result>): Promise<R
   return orProblem(what, advised);
 }
 
-/** Says which cluster is meant, because variables or an installation can choose it. */
+/**
+ * Creates a client and prints the target cluster, which may have been selected implicitly by the environment
+ * or an installation.
+ */
 export function connect(target: TargetFlags): Client {
   if (urlOf(target) === undefined && localClusters(stateRootOf(target)).length === 0)
     throw new Problem(
@@ -67,7 +73,10 @@ export function connect(target: TargetFlags): Client {
   return clientFor(target);
 }
 
-/** Each attempt of a request gets the same one of these answers, so no earlier attempt has had an effect. */
+/**
+ * Whether an error proves that nothing changed. Every retry of a request would get the same one of these
+ * errors, so no earlier attempt can have succeeded.
+ */
 const isUnchanged = (error: unknown): boolean =>
   hasCode(
     error,
@@ -80,7 +89,10 @@ const isUnchanged = (error: unknown): boolean =>
     "token-unknown",
   );
 
-/** Whether the cluster accepts the token under this name. That needs no other token, which a rotation may have ended. */
+/**
+ * Checks whether the cluster accepts `token` under the expected name. Doesn't use the caller's own token,
+ * which a rotation may have invalidated.
+ */
 function isAccepted(options: Options, token: string): Promise<boolean> {
   return createClient({ ...clientOptions(options, 0), token })
     .session()
@@ -116,10 +128,13 @@ export async function survey(client: Client, failure: string) {
   return { items, unchecked: unchecked_hosts ?? (await uncheckedByOlderHost(client)) };
 }
 
-/** The attempt whose response was lost may have missed a host, and repeating it would end nothing more. */
+/**
+ * Finds the hosts where an old secret may still work after a rotation whose response was lost. The rotation
+ * may have missed a host, and retrying it wouldn't invalidate anything more.
+ */
 async function survivorsOfRotation(options: Options, token: string): Promise<readonly UncheckedHost[]> {
   const outcome = "The new token is valid, but an old secret may still work";
-  // The rotation may have ended this command's own token.
+  // Fall back to the new token, because the rotation may have invalidated the one that we are using.
   const { items, unchecked } = await survey(clientFor(options), outcome).catch(() =>
     survey(createClient({ ...clientOptions(options, 0), token }), outcome),
   );
@@ -154,7 +169,7 @@ export async function makeToken(options: Options): Promise<void> {
     return json ? printJson({ name, out }) : print(`The token for ${name} in ${out} is valid.`);
   }
   const { items, unchecked } = await survey(client, UNCHANGED);
-  // The cluster would refuse the token too, but only after it has been printed.
+  // Check this up front. Otherwise the cluster would reject the token after we had already printed it.
   const { raft } = await orProblem(UNCHANGED, client.health());
   if (raft.rules !== undefined && raft.rules < RULE.storedTokens) throw notFinalized(UNCHANGED);
   const isCaller = rotate && (await orProblem(UNCHANGED, client.session())).token === name;
@@ -167,11 +182,11 @@ export async function makeToken(options: Options): Promise<void> {
     throw new Problem(
       `${UNCHANGED}, because ${describeUnchecked(unchecked)}. An old secret of ${name} may have been removed there, and an overlap would make it valid on every host. Retry when all hosts can be checked, or use --overlap 0.`,
     );
-  // An earlier attempt may have created the name.
+  // When resuming, an existing token with this name may be from our own earlier attempt.
   const rights = rightsOf(options, saved !== undefined && !rotate ? undefined : old, "The cluster");
   const token = saved ?? randomToken();
 
-  // The secret is handed over before it becomes valid, so that no failure loses it.
+  // Print or save the secret before activating it, so that a failure can't lose it.
   if (folder === undefined) {
     protectOutput();
     if (json) printJson({ name, ...rights, token });

@@ -1,4 +1,4 @@
-/** What `token` says about hosts whose own tokens could not be checked. */
+/** The `token` command's messages about hosts whose local tokens couldn't be checked. */
 import { Problem } from "../../process/problem.ts";
 import type { UncheckedHost } from "../../src/api/tokens.ts";
 import type { Client } from "../../src/client/index.ts";
@@ -13,13 +13,17 @@ const OTHER_HOSTS = {
 };
 
 /**
- * Stands in for `may_survive_on` in the response of an older release, which has ended no secret of another host.
- * @param unchecked according to an earlier list. It is empty only if that host is the only one
+ * Computes `may_survive_on` for older releases, which omit the field and never invalidate secrets on other
+ * hosts.
+ * @param unchecked The unchecked hosts from an earlier listing. Empty only if the cluster has a single host.
  */
 export const missedByOlderHost = (unchecked: readonly UncheckedHost[]): readonly UncheckedHost[] =>
   unchecked.length === 0 ? [] : [OTHER_HOSTS];
 
-/** Up to release 0.8.0, a host reads only its own file, and doesn't say so. Only hosts have addresses that are URLs. */
+/**
+ * Computes `unchecked_hosts` for releases up to 0.8.0, where a host silently lists only its own file's
+ * tokens. We recognize self-hosted replicas by their URL addresses.
+ */
 export async function uncheckedByOlderHost(client: Client): Promise<readonly UncheckedHost[]> {
   const { replicas } = await orProblem("The other hosts' tokens weren't checked", client.overview());
   const hasHosts = replicas.some((one) => "address" in one && URL.canParse(one.address ?? ""));
@@ -32,7 +36,10 @@ export function describeUnchecked(hosts: readonly UncheckedHost[]): string {
   );
 }
 
-/** The cluster's token has ended, but nothing keeps a host's root from giving the same name to a token in its file. */
+/**
+ * Warns that unchecked hosts may still accept this name. The cluster's token is no longer valid, but root on
+ * a host could have added a local token with the same name.
+ */
 export function warnOfReusedName(name: string, hosts: readonly UncheckedHost[]): void {
   if (hosts.length > 0)
     warn(
@@ -40,7 +47,10 @@ export function warnOfReusedName(name: string, hosts: readonly UncheckedHost[]):
     );
 }
 
-/** @param outcome what the command has achieved, as a sentence without its period */
+/**
+ * Builds the error for an old secret that may still work on unchecked hosts.
+ * @param outcome What the command did achieve, as a sentence without the final period.
+ */
 export function mayHaveSurvived(outcome: string, name: string, hosts: readonly UncheckedHost[]): Problem {
   const where = printable(hosts.map(({ host }) => host).join(" and "));
   return new Problem(

@@ -1,4 +1,7 @@
-/** The table of `workers` and `status`: a row for each pool, and below it one for each of its workers if it has several. */
+/**
+ * Renders the worker table for `workers` and `status`. Each pool gets a row, with a nested row per worker if
+ * it has several.
+ */
 import { failingText, isFlagged } from "../../src/api/failing-worker.ts";
 import type { WorkerView } from "../../src/api/workers.ts";
 import { byPool, slotUse } from "../../src/state-machine/pools.ts";
@@ -12,7 +15,7 @@ function stateOf(worker: WorkerView): string {
     .join(", ");
 }
 
-/** Leases that are prefetched or being delivered follow a plus sign. */
+/** Formats slot usage as `busy/total`, adding `+N` for leases that are prefetched or being delivered. */
 function slotsOf(workers: readonly WorkerView[]): string {
   let [all, used, more] = [0, 0, 0];
   for (const worker of workers) {
@@ -35,7 +38,7 @@ function poolRows([pool_id, workers]: readonly [
   readonly WorkerView[],
 ]): readonly (readonly string[])[] {
   if (workers.length === 1) return workers.map((worker) => rowOf(worker.worker_id, worker));
-  // A dead worker of a living pool is left from a command that the pool no longer has.
+  // Don't count dead workers in a live pool. They are left over from prover commands that it no longer runs.
   const living = workers.filter(({ state }) => state !== "dead");
   const counted = living.length > 0 ? living : workers;
   const states = [...new Set(counted.flatMap((worker) => stateOf(worker).split(", ")))];

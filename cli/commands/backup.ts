@@ -1,4 +1,4 @@
-/** `backup`, `export` and `import`. */
+/** The `backup`, `export` and `import` commands. */
 import { type Command, Option } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { exportTo } from "../backup/export.ts";
@@ -12,7 +12,10 @@ import { installationOf } from "../system/paths.ts";
 
 const KEEP_DAYS_MAX = 3_650;
 
-/** A restored cluster may take over the directory that it was restored from, which for a rehearsal is production's. */
+/**
+ * Prevents backups of a rehearsal server. A restored cluster is allowed to take over the directory that it
+ * was restored from, which here would be production's.
+ */
 function refuseRehearsal(): void {
   const paths = installationOf(process.env.TROIKA_TOKEN_FILE);
   if (paths !== undefined && readRecord(paths.hosts)?.rehearsal !== undefined)

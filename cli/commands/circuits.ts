@@ -49,13 +49,13 @@ interface AddFlags
   readonly unchecked: boolean;
   readonly nativeWitness?: boolean;
   readonly external?: boolean;
-  /** More files for a circuit that is registered. */
+  /** Additional files to upload with the circuit. */
   readonly artifact?: NamedPaths;
   readonly sealedOnly?: boolean;
   readonly dryRun?: boolean;
 }
 
-/** A long list is cut to its last signals, because the inputs come last. */
+/** The maximum number of signals to print. A longer list shows only the end, where the inputs are. */
 const SIGNALS_SHOWN_MAX = 20;
 const SETUP_ADVICE = `${FORGERY_RISK}. Record their origin with --setup TEXT.`;
 
@@ -74,7 +74,10 @@ function workOf({ waiting = 0, leased = 0, finish_ms, repair }: Partial<CircuitO
   return `${waiting + leased} open${finish_ms === undefined ? "" : `, about ${roughly(finish_ms)} left`}`;
 }
 
-/** The values of each field, one for each line. Fields of a proof system that this code does not know are shown as they are. */
+/**
+ * Returns the fields for `circuits show`, where each array item gets its own line. Unrecognized fields of a
+ * proof system are passed through unchanged.
+ */
 function fieldsOf(circuit: CircuitAnswer): Readonly<Record<string, unknown>> {
   const { verifying_key: _, request_id: _r, paused: _p, ...shown } = circuit;
   const source = sourceOf(circuit);
@@ -110,7 +113,10 @@ async function show(name: string, flags: TargetFlags): Promise<void> {
   console.log(table(rows));
 }
 
-/** Without a wasm, only a person who knows the input can see that the names in `--public` are in the wrong order. */
+/**
+ * Formats the trial proof's public signals. Without a wasm we can't verify the order of `--public`, so we ask
+ * the user to check the values.
+ */
 function triedLines(tried: Defined["tried"] = [], flags: AddFlags): readonly string[] {
   const shown = tried.filter(({ from }, i) => from !== undefined || i < SIGNALS_SHOWN_MAX);
   const lines = shown.map(({ name, values }) => {
@@ -171,7 +177,7 @@ function describe(
   ];
 }
 
-/** Asks only a person at a terminal: a script goes on without a question. */
+/** Prompts for confirmation on a terminal. Non-interactive runs proceed without asking. */
 async function confirmed(question: string): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stdout.isTTY) return true;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
@@ -193,7 +199,7 @@ async function list(flags: TargetFlags): Promise<void> {
   const rows = items.map((circuit) => [
     circuit.name,
     sourceOf(circuit),
-    // All external circuits have one `vk_hash`, because they have no key.
+    // External circuits have no key, so they all share the same `vk_hash`.
     circuit.source === "built-in" || isVerified(circuit.system) ? circuit.vk_hash.slice(0, 16) : "none",
     workOf(loads.get(circuit.name)),
     circuit.description ?? "",
@@ -222,8 +228,8 @@ function adviceFor(argument: string): string {
 }
 
 /**
- * Refuses flags that do not go together, and returns the function that makes the definition.
- * @param argument `@file`, which has the body of `PUT /api/v1/circuits/{name}`
+ * Rejects conflicting flags, and returns a function that builds the circuit definition.
+ * @param argument An optional `@file` containing the body for `PUT /api/v1/circuits/{name}`.
  */
 function definerOf(name: string, argument: string | undefined, flags: AddFlags): () => Promise<Defined> {
   const { gnark, noir } = flags;
@@ -255,7 +261,10 @@ function definerOf(name: string, argument: string | undefined, flags: AddFlags):
   return async () => (await import("../circuits/define.ts")).define({ ...flags, name, zkey });
 }
 
-/** On a local cluster, a name is usually taken because the developer has recompiled the circuit. */
+/**
+ * Explains how to reuse a name on a local cluster, where a conflict usually means that the developer has
+ * recompiled the circuit.
+ */
 function reuseAdvice(name: string, { wasm, zkey }: AddFlags): string {
   const erase = `If you no longer need this local cluster's data, restart it with \`${commandLine("start --fresh")}\` to reuse the name`;
   if (wasm === undefined || zkey === undefined || URL.canParse(zkey)) return erase;
@@ -277,7 +286,7 @@ export async function register(name: string, argument: string | undefined, optio
   };
   const before = await registeredAs(client, name);
   const more = {
-    // A definition file replaces everything.
+    // A definition file doesn't inherit the existing circuit's settings.
     ...settingsOf(options, argument === undefined ? before : undefined),
     ...(artifacts && { artifacts }),
     ...(options.sealedOnly && { sealed_only: true }),

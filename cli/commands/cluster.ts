@@ -27,7 +27,8 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
     ];
     if (view === undefined || !("health" in view)) return [node_id, view?.trouble ?? role, "", "", ...known];
     const { raft, status } = view.health;
-    // The new replica of this name answers. The old one is a member until the new one is promoted.
+    // During a replacement, the new replica responds as a learner, while the old one remains a voter until
+    // the promotion.
     const isReplaced = role !== "learner" && raft.role === "learner";
     if (isReplaced) return [node_id, "being replaced", "", "", ...known];
     const shown = role === "learner" ? role : roleOf(view.health, healths);
@@ -35,7 +36,10 @@ function groupRows({ members }: ClusterView, views: readonly View[]): readonly (
   });
 }
 
-/** Says how many more failures the group tolerates now, because the figure for a complete group misleads while a replica is down. */
+/**
+ * Describes the quorum and how many more failures the cluster can tolerate right now. The nominal figure
+ * would be misleading while a replica is down.
+ */
 export function toleranceLine({
   voters,
   quorum,
@@ -54,7 +58,7 @@ async function showCluster({
   check,
   ...target
 }: TargetFlags & { readonly check: boolean }): Promise<void> {
-  // This comes first, because the old cluster must get no token.
+  // Filter out the old cluster's hosts first, so that we never send them a token.
   const old = await servingOldHosts(process.env.TROIKA_TOKEN_FILE);
   const urls = urlsOf(target).filter((url) => !old.includes(url.replace(/\/$/, "")));
   const clientAt = (url: string): Client => clientFor({ ...target, url }, 0);
@@ -83,7 +87,7 @@ async function showCluster({
     }));
     printJson({ health, group, replicas, summary, addresses });
   } else {
-    // The health of the replicas is shown also if the cluster gives no overview.
+    // Show the replicas' health even if the overview is unavailable.
     const overview = await clientAt(shown.url)
       .overview()
       .catch(() => undefined);
@@ -106,7 +110,7 @@ function printCluster(
   for (const warning of [...warnings, ...group.warnings]) print(`warning: ${warning}`);
   for (const view of replicas) {
     const reason = "health" in view ? view.health.reason : undefined;
-    // The first line has the reason of the whole cluster.
+    // Skip the cluster-wide reason, which is already in the summary line.
     if (typeof reason === "string" && reason !== health.reason) print(`warning: ${view.name}: ${reason}`);
   }
   console.log();

@@ -38,7 +38,7 @@ import { configurationOr, requireDeployable } from "../tokens/secrets-file.ts";
 import { scriptsOf } from "../worker/scripts.ts";
 
 const ROLLING_FLAG = "--rolling";
-/** With this flag, the user states that there is no cluster yet. */
+/** Confirms that this is a first deployment, with no existing cluster. */
 const FIRST_FLAG = "--first";
 const SECRET = /^(?:TROIKA_TOKENS(?:_\d+)?|S3_SECRET_ACCESS_KEY)$/;
 
@@ -51,16 +51,19 @@ export interface DeployOptions {
   /** The command's own flags, and the arguments for wrangler. */
   readonly args: readonly string[];
   readonly wrangler?: Wrangler;
-  /** Replaces all questions to Cloudflare. */
+  /** Overrides how we look up existing deployments on Cloudflare. */
   readonly deployed?: ReadDeployed;
 }
 
-/** @throws {Problem} if the configuration is invalid or not safe to deploy */
+/**
+ * Parses and validates the settings to deploy.
+ * @throws {Problem} If they are invalid or unsafe for production.
+ */
 export function checked(
   vars: Readonly<Record<string, unknown>>,
   secrets: Readonly<Record<string, unknown>> = {},
 ): Configuration {
-  // The script may have these secrets from an earlier deployment.
+  // Use placeholders for the S3 keys, which the script may already have from an earlier deployment.
   const earlier = Object.fromEntries(S3_KEYS.map((name) => [name, "secret"]));
   const configuration = configurationOr({ ...earlier, ...vars, ...secrets }, (text) => new Problem(text));
   const { faults, bench } = configuration;
@@ -80,7 +83,7 @@ export function checked(
   return configuration;
 }
 
-/** The addresses of the deployment, from the output file of wrangler. */
+/** Reads the deployment's addresses from wrangler's output file. */
 function targets(file: string): readonly string[] {
   if (!existsSync(file)) return [];
   const lines = readFileSync(file, "utf8").split("\n");
@@ -112,7 +115,10 @@ function runWrangler(root: string): Wrangler {
   };
 }
 
-/** @param deployed names of the secrets that the script has */
+/**
+ * Throws if `S3_URL` is set but its credentials are missing.
+ * @param deployed The names of the secrets that the script already has.
+ */
 function requireStoreKeys(given: Readonly<Record<string, unknown>>, deployed: readonly string[]): void {
   const lacking = S3_KEYS.find((name) => !given[name] && !deployed.includes(name));
   if (given.S3_URL && lacking !== undefined)
@@ -121,9 +127,12 @@ function requireStoreKeys(given: Readonly<Record<string, unknown>>, deployed: re
     );
 }
 
-/** Checks the token's role before the first script is deployed, because only an operator can hand leadership over in the middle. */
+/**
+ * Checks for an operator token up front, because a rolling deployment needs one to transfer leadership
+ * partway through.
+ */
 async function requireOperator(client: Client): Promise<void> {
-  // An older version does not tell the role.
+  // Older releases don't report the role.
   const { role } = (await client.session().catch(ignoring("not-found"))) ?? {};
   if (role === undefined || role === "operator") return;
   throw new Problem(
@@ -163,7 +172,7 @@ export async function deploy({
   const url = addressOf(process.env.TROIKA_URL, [...routes, ...(route === undefined ? [] : [route])]);
   const read = deployed ?? readDeployed(root, account);
   const askCloudflare = () => readLayout(read, script, rolling ? replicas : 1);
-  // With any of these flags, the user prepares the tokens and the store.
+  // With any of these flags, skip the automatic setup. The user is responsible for tokens and the file store.
   const known = dry || skip || first || secrets_file !== undefined ? undefined : await askCloudflare();
   const founding = known && (await FirstDeployment.of(target, known, read));
   // Replicas that share a script may have bootstrapped already, and moving them requires a token.
@@ -200,10 +209,10 @@ export async function deploy({
     );
   if (!dry) requireOwnBucket({ ...target, vars: { ...vars, ...secrets } }, own);
   if (!dry && !founding) warnOfMissingStore({ ...target, vars: { ...vars, ...secrets } }, own);
-  // Nobody uses the address of an unfinished first deployment yet.
+  // An unfinished first deployment has no users yet, so its workers.dev setting needn't be preserved.
   const workers_dev =
     own && (!founding || founding.isAdopted) && !deployed ? await workersDevToKeep(root, target) : undefined;
-  // The preparation can change the configuration, so it is read again.
+  // Reload the configuration, because `prepare` may have changed it.
   const { raw: written, args } = founding
     ? await deployTarget(
         root,
@@ -213,7 +222,7 @@ export async function deploy({
     : target;
   const raw = workers_dev === undefined ? written : { ...written, workers_dev };
   const urls = new Set<string>();
-  // The checks were skipped for a dry run, so the flag comes last: wrangler also reads `--dry-run false`.
+  // A dry run skipped the safety checks, so append `--dry-run` last to override a possible `--dry-run false`.
   const run = async (more: readonly string[]): Promise<void> => {
     for (const route of await wrangler([...more, ...args, ...(dry ? ["--dry-run"] : [])])) {
       const address = addressOf(undefined, [route.replace(/ [([].*/, "")]);

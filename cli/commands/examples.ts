@@ -1,4 +1,4 @@
-/** The help of each command for daily use ends with these arguments of it. */
+/** Example arguments, shown at the end of the help for common commands. */
 export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   start: ["--fresh --replicas 1"],
   logs: ["pool -f"],

@@ -1,4 +1,4 @@
-/** `troika init`: writes the files with which a project of the user's runs and deploys the Worker of the package. */
+/** `troika init`: scaffolds a project that runs and deploys Troika's Worker. */
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -19,7 +19,10 @@ import {
 } from "../project/wrangler.ts";
 
 const ENTRY_TEXT = 'export { default, Replica } from "troika/worker";\n';
-/** Git must ignore the local state, which has secret inputs, and the files with secrets that the guides write. */
+/**
+ * The `.gitignore` entries: local state, which contains private inputs, and the secret files that our guides
+ * have users create.
+ */
 const IGNORED = [
   "node_modules/",
   ".troika/",
@@ -36,7 +39,10 @@ const IGNORED = [
 
 const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
 
-/** Finds a file of another program that is in the way. Wrangler would prefer its JSON files to `wrangler.toml`. */
+/**
+ * Finds an existing file that conflicts with ours. Wrangler's JSON files count, because they take precedence
+ * over `wrangler.toml`.
+ */
 function obstacleIn(root: string): string | undefined {
   const names = [
     "wrangler.json",

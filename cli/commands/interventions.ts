@@ -1,4 +1,4 @@
-/** Changes one task, or all that match a filter. */
+/** `cancel`, `retry` and `delete`: act on one task, or on all tasks that match a filter. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import type { BulkRequest, TaskStatus } from "../../src/api/tasks.ts";

@@ -1,4 +1,4 @@
-/** `key`: makes the key pair for sealed tasks. */
+/** `key`: generates a key pair for sealed tasks. */
 import { existsSync } from "node:fs";
 import { rm, writeFile } from "node:fs/promises";
 import type { Command } from "commander";
@@ -16,7 +16,7 @@ async function key(file: string, { json }: { readonly json: boolean }): Promise<
     const content = `# created: ${new Date().toISOString()}\n# public key: ${recipient}\n${identity}\n`;
     await writeFile(file, content, { flag: "wx", mode: 0o600, flush: true }).catch(
       async (error: NodeJS.ErrnoException) => {
-        // The next call would take an empty file for an existing key.
+        // Delete the partial file, or the next run would mistake it for an existing key.
         if (error.syscall !== "open") await rm(file, { force: true });
         throw new Problem(sentence(describeWriteError(error, file)));
       },
@@ -24,7 +24,7 @@ async function key(file: string, { json }: { readonly json: boolean }): Promise<
   }
   const recipients = [...(await readIdentityFile("The key file", file)).keys()];
   if (json) return printJson({ file, created, recipients });
-  // Standard output has only the recipients, so that a script can take them.
+  // Print only the recipients to stdout, so that scripts can capture them.
   if (created)
     console.error(`Saved a new secret key to ${file}. Keep it out of Git. Its recipient (public key) is:`);
   for (const recipient of recipients) print(recipient);

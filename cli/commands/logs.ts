@@ -1,4 +1,7 @@
-/** `logs`: shows the last lines of a log of a local cluster, and follows it on request. The cluster need not be running. */
+/**
+ * `logs`: prints the end of a local cluster's log, and optionally follows it. The cluster doesn't have to be
+ * running.
+ */
 
 import { createReadStream, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +27,9 @@ const LINES = 50;
 const LINES_MAX = 100_000;
 const FOLLOW_POLL_MS = 200;
 
-/** The last `lines` lines of a log. It is read whole, because rotation bounds its size. */
+/**
+ * Returns the last `lines` lines of a log. Reading the entire file is fine, because rotation limits its size.
+ */
 export function tail(path: string, lines: number): { readonly text: string; readonly end: number } {
   const bytes = readFileSync(path);
   const all = bytes.toString("utf8").split("\n");
@@ -33,7 +38,7 @@ export function tail(path: string, lines: number): { readonly text: string; read
   return { text: kept.map((line) => `${line}\n`).join(""), end: bytes.length };
 }
 
-/** The log directory of the running cluster, or else of the cluster that wrote last. */
+/** Returns the running cluster's log directory, falling back to the most recently modified one. */
 function logDirectory(stateRoot: string, replicas: ReplicaCount | undefined): string {
   const candidates = (existsSync(stateRoot) ? readdirSync(stateRoot) : [])
     .filter((name) => replicas === undefined || Number.parseInt(name, 10) === replicas)
@@ -86,7 +91,7 @@ async function showLogs(name: string, flags: LogsFlags): Promise<void> {
   if (follow) await followFile(path, end);
 }
 
-/** Runs until the process ends. Continues with the new file after a log rotation. */
+/** Prints new log output until the process exits, switching to the new file after a rotation. */
 async function followFile(path: string, from: number): Promise<void> {
   let position = from;
   const decoder = new TextDecoder();

@@ -1,4 +1,7 @@
-/** `pool --try`: runs one entry of the provers file as the pool would, with a given input or that of a task, and shows what it does. It changes no task. */
+/**
+ * `pool --try`: runs one entry of the provers file as a pool would, and shows what happens. The input comes
+ * from the command line or from an existing task, which isn't modified.
+ */
 import { randomUUID } from "node:crypto";
 import { existsSync, lstatSync, statSync } from "node:fs";
 import { constants, copyFile, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
@@ -58,12 +61,12 @@ import { fileSize, withProgress } from "../terminal/progress.ts";
 export interface Trial {
   /** The name of a circuit, or the id of a task. */
   readonly subject: string;
-  /** As for `submit`. */
+  /** The input argument, in the same format as for `submit`. */
   readonly input: string | undefined;
   readonly files: NamedPaths;
 }
 
-/** Stands in the place of the hash of a file that is on this machine. */
+/** A placeholder hash that marks a file as local. */
 const LOCAL = "local";
 
 /** A task's id, or its short form. */
@@ -104,7 +107,7 @@ function definitionOf(view: View): CircuitDefinition {
   return parsed.data;
 }
 
-/** Returns the lease that a task with this input would have, and what its proof must state. */
+/** Builds the job that a task with this input would produce, and the statement that its proof must match. */
 async function newTask(client: Client, view: View, trial: Trial) {
   const { name, vk_hash } = view;
   const given = readInput(trial.input ?? "{}");
@@ -137,7 +140,10 @@ async function newTask(client: Client, view: View, trial: Trial) {
   return { job, statement };
 }
 
-/** A sealed task is opened with the pool's key. Its errors are shown, because they do not leave this machine. */
+/**
+ * Builds the job and statement for an existing task, decrypting a sealed one with the pool's key. Its errors
+ * aren't redacted, because they stay on this machine.
+ */
 async function existingTask(client: Client, view: View, task_id: string, identity_file: string | undefined) {
   const { expected_values, ...stored } = await storedJob(client, task_id);
   const statement = {
@@ -162,7 +168,10 @@ function failureProblem(error: ProverError): Problem {
   return new Problem(`${error.code}: ${withoutControls(error.message)}\n${effect}.`);
 }
 
-/** Returns the function that says why the cluster would refuse a proof, or undefined if the cluster verifies nothing. */
+/**
+ * Returns a checker that reports why the cluster would reject a proof, or undefined if the cluster doesn't
+ * verify this circuit.
+ */
 function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
   const { name } = view;
   const definition = definitionOf(view);
@@ -179,7 +188,7 @@ function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
       const verdict = registeredVerifier(definition)(statement, { proof, public_inputs });
       return verdict.valid ? undefined : verdict.reason;
     }
-    // Only routers have the verifier for Noir.
+    // Have the cluster verify the proof, because only routers include the Noir verifier.
     const check = { circuit: name, proof, public_inputs: [...public_inputs] };
     const difference = signalDifference(definition.signals, statement.public_inputs, public_inputs);
     return difference?.message ?? (await client.circuits.verify(check)).reason;
@@ -187,7 +196,10 @@ function judgeOf(client: Client, view: View, statement: RegisteredStatement) {
   return isVerified(definition.system) ? refusalOf : undefined;
 }
 
-/** Its one attempt has a directory that stays, and can have files of this machine. */
+/**
+ * Wraps the cache so that the attempt runs in `directory`, which isn't deleted afterward, and can use local
+ * files.
+ */
 function forTrial(cache: ArtifactCache, directory: string): ArtifactCache {
   return {
     ...cache,
@@ -199,7 +211,10 @@ function forTrial(cache: ArtifactCache, directory: string): ArtifactCache {
   };
 }
 
-/** Warns once if a program with `job` has left its result alone for a while, but not answered. Returns the function that stops this. */
+/**
+ * Warns once if a long-running prover seems to have finished writing its result but hasn't responded. Returns
+ * a function that stops watching.
+ */
 function watchForSilence(directory: string, done: string | undefined): () => void {
   const answer = done === undefined ? "{} on a line of its own" : `a line that ends with ${done}`;
   const timer = setInterval(() => {
@@ -230,7 +245,10 @@ async function saveInput(input: object, directory: string): Promise<void> {
   console.log("That directory contains private values, so delete it when you are done.");
 }
 
-/** @throws {Problem} unless the cluster would accept the result */
+/**
+ * Runs the trial and prints the outcome.
+ * @throws {Problem} If proving fails or the cluster would reject the result.
+ */
 export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<void> {
   const configuration = readPoolConfiguration(env);
   const { urls, token, provers, identity_file } = configuration;
@@ -276,7 +294,8 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
   const savesInput = task !== undefined && task.sealed_to === undefined;
   const threads = createProver({
     logFile,
-    // A trial fails no task, so one attempt is enough for a diagnosis. It needs hashes, which local files lack.
+    // A trial can't fail a real task, so diagnose a wrong witness on the first attempt. This requires file
+    // hashes, which local files don't have.
     ...(task && { confirmsWrongWitness: async () => true }),
     threads: 1,
     cores,
@@ -295,7 +314,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     log,
     spectator: {
       started(run) {
-        // The check starts only after the answer.
+        // If this is the check command, the prover has already responded.
         stopWatching();
         began_ms ??= performance.now();
         console.log(printable(`$ ${run.map(shellWord).join(" ")}`));
@@ -311,7 +330,7 @@ export async function tryEntry(env: NodeJS.ProcessEnv, trial: Trial): Promise<vo
     group && command
       ? createCommandProver({ ...options, group: { ...group, commands: { [name]: command } } })
       : createWitnessProver({ ...options, entries: new Map(entry && [[name, entry]]) });
-  // A command does not get the terminal's Ctrl-C.
+  // Forward Ctrl-C, because the prover command doesn't receive it from the terminal.
   const interrupted = new AbortController();
   const interrupt = () => interrupted.abort(new Problem("The command was interrupted.", 130));
   try {

@@ -1,4 +1,6 @@
-/** `pool`: runs a worker pool. Each of its variables has a flag, which takes precedence. */
+/**
+ * `pool`: runs a worker pool. Each of its environment variables has a matching flag, which takes precedence.
+ */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +12,10 @@ import { type NamedPaths, namedPath } from "../connection/transfers.ts";
 import { stateRootOf } from "../system/directories.ts";
 import { shellWord } from "../terminal/output.ts";
 
-/** The token itself has no flag, because arguments are visible in the process list. */
+/**
+ * The pool's environment variables and their flags. There is no flag for the token itself, because arguments
+ * are visible in the process list.
+ */
 const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: string])[] = [
   ["TROIKA_URL", "--url <url>", "comma-separated addresses; by default the local cluster"],
   [
@@ -71,7 +76,10 @@ const SETTINGS: readonly (readonly [variable: string, flag: string, meaning: str
 
 const DEFAULT_PORT = "8080";
 
-/** Returns undefined if no local cluster runs. The pool then waits at its default address for one that is started later. */
+/**
+ * Returns the local cluster's URL, or undefined if none is running. The pool then waits for one to start at
+ * the default address.
+ */
 function localUrl(choice: ClusterChoice): string | undefined {
   const stateRoot = stateRootOf(choice);
   if (choice.state === undefined && choice.replicas === undefined) {
@@ -121,7 +129,8 @@ async function pool(
   const given = SETTINGS.flatMap(([variable, flag]) => {
     const option = new Option(flag);
     const value = flags[option.attributeName()];
-    // An empty variable means its default, which for `--circuits "$UNSET"` would be all circuits.
+    // Reject empty values, which would select the default. For example, `--circuits "$UNSET"` would mean all
+    // circuits.
     if (value === "") throw new UsageProblem(`${option.long} is empty.`);
     return value === undefined ? [] : [{ variable, flag: `--${option.name()}`, value: String(value) }];
   });

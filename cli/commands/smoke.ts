@@ -1,6 +1,9 @@
 /**
- * `npm run smoke -- https://…`: tests a deployment through its public API, step by step, and each step at every address. It creates one
- * task, and for each address a file that it deletes and two operations, which are deleted after a minute.
+ * `npm run smoke -- https://…`: tests a deployment through its public API, running each step against every
+ * address.
+ *
+ * The test creates one task. For each address, it also uploads and deletes a file, and writes two operations
+ * that expire after a minute.
  */
 import { randomBytes } from "node:crypto";
 import { buffer } from "node:stream/consumers";
@@ -33,25 +36,25 @@ export interface SmokeOptions extends ProofOptions {
   readonly proof: boolean;
   readonly json: boolean;
   readonly thorough: boolean;
-  /** Seconds without a request before waking is measured. */
+  /** How many seconds to leave the cluster idle before measuring its wake-up time. */
   readonly idle: number;
 }
 
 const POLL_MS = 250;
-/** Cloudflare takes an idle object out of memory after about ten seconds. */
+/** Long enough for Cloudflare to evict an idle Durable Object, which takes about ten seconds. */
 const IDLE_S = 20;
 const IDLE_S_MAX = 3_600;
 const STORE_MS = 10_000;
 const EVENT_MS = 10_000;
 
-/** The client has only this address, because a failover would hide a fault. */
+/** One address and a client restricted to it, so that failover can't hide a problem. */
 interface Address {
-  /** It has no slash at the end. */
+  /** The base URL, without a trailing slash. */
   readonly url: string;
   readonly client: Client;
 }
 
-/** What earlier steps have found. */
+/** Results that later steps need from earlier ones. */
 interface Findings {
   /** Names of the replicas. */
   members: readonly string[];
@@ -70,14 +73,17 @@ interface Deployment extends Address {
 
 const isLocal = (url: string): boolean => isLoopback(URL.parse(url)?.hostname ?? "");
 
-/** Returns the result as text, or throws. */
+/** One step of the smoke test. It returns a summary on success, and throws on failure. */
 type Check = (deployment: Deployment) => Promise<string>;
 
 function clientAt(url: string, token: string | undefined): Client {
   return createClient({ url, ...(token === undefined ? {} : { token }) });
 }
 
-/** Calls `look` until it returns a value. A string is a failure: after `timeout_ms`, the last one is thrown. */
+/**
+ * Polls `look` until it succeeds. A string result is an error message, and the last one is thrown after
+ * `timeout_ms`.
+ */
 async function until<Found>(timeout_ms: number, look: () => Promise<Found | string>): Promise<Found> {
   for (const deadline = Date.now() + timeout_ms; ; ) {
     const found = await look();
@@ -161,7 +167,10 @@ const read: Check = async ({ url, token, known: { members, operation } }) => {
   return `${members.length === 1 ? "the replica returns" : `all ${members.length} replicas return`} the operation`;
 };
 
-/** The stream has only one event, because many would fill the buffer of a proxy and so pass it. */
+/**
+ * Checks that events are streamed promptly. We send only one, because many could flush a proxy's buffer and
+ * hide the problem.
+ */
 const events: Check = async ({ client }) => {
   const { last = "latest" } = await client.events.list({ include: "system", after: "latest" });
   await commit(client);
@@ -177,7 +186,7 @@ const events: Check = async ({ client }) => {
   return "a new event arrived on the stream";
 };
 
-/** Only the beginning of an upload tells the size of a part. */
+/** Finds the cluster's upload part size by starting a dummy upload, since no other response reports it. */
 async function partBytes({ url, token, client }: Deployment): Promise<number> {
   const send = createChannel({ url, ...(token === undefined ? {} : { token }) });
   const body = { sha256: randomBytes(32).toString("hex"), bytes: 1 };
@@ -186,13 +195,16 @@ async function partBytes({ url, token, client }: Deployment): Promise<number> {
   return upload.part_bytes;
 }
 
-/** The cluster is healthy also while its store refuses every request, or a proxy every whole part. */
+/**
+ * Uploads, downloads and deletes a file. The cluster can look healthy even if its store rejects every request
+ * or a proxy rejects full-size parts.
+ */
 const file: Check = async (deployment) => {
   const { files } = deployment.client;
   const bytes = randomBytes(await partBytes(deployment));
   const retries = { retry_for_ms: Math.min(deployment.options.timeout_ms, STORE_MS) };
   const { file_id } = await files.upload(bytes, retries);
-  // Hosts that each have a store of their own can read only what they have written.
+  // Read through every address, to catch hosts that don't share the same file store.
   for (const { url, client } of deployment.all) {
     const where = url === deployment.url ? "" : ` at ${url}`;
     const returned = await buffer(client.files.read(file_id, retries)).catch((error: Error) => error);
@@ -205,7 +217,7 @@ const file: Check = async (deployment) => {
   try {
     await files.delete(file_id, retries);
   } catch (error) {
-    // For minutes after a deployment, a replica can still run the release before.
+    // A replica can keep running the previous release for several minutes after a deployment.
     if (!(error instanceof ClientError) || error.code !== "version-unknown") throw error;
     return "a file was stored and read; it will be deleted when its hold expires";
   }
@@ -213,8 +225,8 @@ const file: Check = async (deployment) => {
 };
 
 /**
- * Says whether the file step can run, and leaves other failures to the steps. A cluster with older code can neither list files nor
- * delete the one of this test.
+ * Checks whether the file step can run. It is skipped for older releases too, which can neither list files
+ * nor delete our test file. Other errors are left for the steps to report.
  */
 async function hasStore({ files }: Client): Promise<boolean> {
   return files.list({ limit: 1 }).then(
@@ -228,7 +240,10 @@ const proof: Check = async ({ client, options, known }) => {
   return readProof(client, known.task_id);
 };
 
-/** A flag that is ignored would let the test pass without the proof that the user has asked for. */
+/**
+ * Rejects incomplete or conflicting task flags. Ignoring them would let the test pass without the proof that
+ * the user asked for.
+ */
 function requireWholeTask({ circuit, input, file, seal, proof }: SmokeOptions): void {
   if ((input ?? file ?? seal) !== undefined) required(circuit, "--circuit flag");
   if (circuit === undefined) return;
@@ -275,7 +290,7 @@ export async function smoke(options: SmokeOptions): Promise<void> {
     }
     const began = Date.now();
     const texts = new Set<string>();
-    // The timings are those of the cluster, so one address is enough.
+    // Timing steps measure the cluster as a whole, so one address is enough.
     for (const address of name in timingSteps ? all.slice(0, 1) : all) {
       try {
         texts.add(await withProgress(`Step ${name}`, () => check({ ...shared, ...address })));

@@ -1,4 +1,4 @@
-/** `start` and `demo`: a cluster with a worker pool on this machine. */
+/** `start` and `demo`: run a local cluster with a worker pool. */
 import type { Command } from "commander";
 import { UsageProblem } from "../../process/problem.ts";
 import { type ClusterChoice, PORT_MAX, replicaCount, wholeNumber } from "../connection/flags.ts";

@@ -51,7 +51,10 @@ function replicaRow(report: ReplicaReport, all: readonly Health[]): readonly str
   ];
 }
 
-/** Lists the replicas of a remote cluster. Clients cannot use the addresses at which these reach each other. */
+/**
+ * Lists a remote cluster's replicas with their paths on the router, since clients can't use the peer
+ * addresses.
+ */
 async function membersOf(
   client: Client,
 ): Promise<readonly { readonly name: string; readonly url: string }[]> {

@@ -1,4 +1,4 @@
-/** `submit`: submits a task and follows it, or hands many inputs to `submit/each.ts`. */
+/** `submit`: submits a task and waits for its result. Bulk submissions are in `submit/each.ts`. */
 
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
@@ -51,7 +51,7 @@ async function run(
   command: Command,
 ): Promise<void> {
   const { asFile } = flags;
-  // A single input needs an @ before its file, so people write one here too.
+  // Accept `--each @FILE` too, since users are accustomed to the @ from single inputs.
   const each = flags.each?.startsWith("@") && !existsSync(flags.each) ? flags.each.slice(1) : flags.each;
   if (/^[@{]/.test(circuit))
     throw new UsageProblem(

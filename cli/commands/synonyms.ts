@@ -61,9 +61,12 @@ export function tokenVerbAdvice([verb = "", name]: readonly string[]): string | 
   return `To ${action} the token ${name}, run \`${commandLine(`token ${shellWord(name)} --${action}`)}\`.`;
 }
 
-/** Any verb could also be a token's name: `token list viewer` creates a token called "list". */
+/**
+ * Resolves synonyms for `token`, where any verb could also be a name: `token list viewer` creates a token
+ * called "list".
+ */
 async function tokenArguments(words: readonly string[]): Promise<readonly string[]> {
-  // This module loads Zod, which would slow down every other command.
+  // Import lazily, because this module loads Zod, which would slow down every other command.
   const { ROLES } = await import("../../src/config/tokens.ts");
   const isRole = (word: string): boolean => ROLES.some((role) => role === word);
   const [verb = "", ...rest] = words;

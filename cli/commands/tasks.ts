@@ -13,7 +13,7 @@ import { relativesOf, relativesReader, treeRows } from "../tasks/task-tree.ts";
 import { linesOf, printJson, table } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 
-/** The list cuts errors to this length. `tasks TASK_ID` shows the whole error. */
+/** The task list truncates errors to this length. `tasks TASK_ID` shows the full text. */
 const ERROR_LENGTH_MAX = 100;
 const LIMIT = 20;
 const LIMIT_MAX = 500;
@@ -46,7 +46,10 @@ async function newest(
   return page;
 }
 
-/** A traceback keeps its lines: each further one is a row that has only its last cell. */
+/**
+ * Builds table rows for multi-line text, such as a traceback. Each additional line gets a row whose other
+ * cells are empty.
+ */
 function withLines(cells: readonly string[], text: string): readonly (readonly string[])[] {
   return linesOf(text).map((line, nth) => [...cells.map((cell) => (nth === 0 ? cell : "")), line]);
 }
@@ -63,7 +66,7 @@ async function showTask(id: string, flags: TargetFlags): Promise<void> {
   const family = parents.length + children.length === 0 ? {} : { parents, children };
   if (flags.json) return printJson({ ...task, attempts: attempts.items, ...family });
   const error = await errorWithCause(client, task);
-  // Until a task is completed, `verified` only says what would happen to its proof.
+  // Hide `verified` until the task completes. Before that, it only means that the proof will be verified.
   const hidden = ["success", "request_id", "after", ...(task.status === "completed" ? [] : ["verified"])];
   const fields = Object.entries({ ...(task.name && { name: task.name }), ...task }).filter(
     ([name]) => !hidden.includes(name),
@@ -118,7 +121,7 @@ async function showTasks(flags: TasksFlags): Promise<void> {
     limit,
     ...(status && { status }),
     ...(tag && { tag }),
-    // An empty name, as from an unset variable, must not select all tasks.
+    // Send even an empty name, so that an unset shell variable doesn't select all tasks.
     ...(name !== undefined && { name }),
     ...(id && { id }),
     ...(unmatched && { unmatched }),

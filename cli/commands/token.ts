@@ -28,7 +28,7 @@ function duration(text: string): number {
   return Number(amount) * (UNITS_MS[unit] ?? 0);
 }
 
-/** The option can be repeated. */
+/** Parses a `--circuits` value, and merges it with earlier occurrences of the flag. */
 function patterns(text: string, earlier: readonly string[] = []): readonly string[] {
   const all = new Set([...earlier, ...text.split(",").map((pattern) => pattern.trim())]);
   const wrong = [...all].find((pattern) => !CIRCUIT_PATTERN.test(pattern));

@@ -6,7 +6,10 @@ import { tokenVerbAdvice } from "./synonyms.ts";
 
 const USE_FILTER = "To select several tasks, use a filter such as --tag or --status.";
 
-/** Commander treats an unknown subcommand as an argument if the command also works without one. */
+/**
+ * Detects a mistyped subcommand. Commander treats one as an argument if the parent command also works on its
+ * own.
+ */
 function unknownSubcommand(called: Command): string | undefined {
   const [verb = "-"] = called.args;
   if (called.parent === null || called.commands.length === 0 || verb.startsWith("-")) return undefined;
@@ -62,7 +65,7 @@ export function usageMistake({ code, message }: CommanderError, called: Command)
   if (missing) return `The <${missing.name()}> argument is missing (${missing.description}).`;
   const fact = sentence(
     message
-      // The value of an unknown flag may be private.
+      // Strip an unknown flag's value, which may be private.
       .replace(/^(error: unknown option '[^=']*)=.*'/s, "$1'")
       .replace(/^error: option '(\S+) \S+' argument ('.*') is invalid/s, "Invalid value $2 for $1")
       .replace(/^error: command-argument value ('.*') is invalid for argument '(\w+)'/s, "Invalid $2 $1")

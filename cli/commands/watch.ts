@@ -1,4 +1,4 @@
-/** `watch`: follows a task until it ends, and prints each change of its status. */
+/** `watch`: follows a task until it finishes, printing each status change. */
 
 import type { Command } from "commander";
 import { commandLine } from "../../process/installation.ts";
@@ -21,9 +21,9 @@ import { TASK_ARGUMENT, titleOf, wholeId } from "../tasks/task-id.ts";
 import { linesOf, print, printJson, short } from "../terminal/output.ts";
 import { fileSize } from "../terminal/progress.ts";
 
-/** Seconds of one long poll. Changes of the status become visible only between polls. */
+/** The long-poll duration. It is short because we see status changes only between polls. */
 const POLL_S = 0.5;
-/** The router answers within this time, also without a majority. */
+/** The router responds within this time, even without a quorum. */
 const ANSWER_MS = 5_000;
 
 export interface WatchOptions extends ResultFlags {
@@ -32,7 +32,7 @@ export interface WatchOptions extends ResultFlags {
   readonly timeout_ms: number;
 }
 
-/** Prints nothing with `--json`. */
+/** Returns a function that prints a progress line with the elapsed time, or nothing with `--json`. */
 function progress(json: boolean): (word: string, text: string) => void {
   const began = Date.now();
   if (json) return () => undefined;
@@ -50,7 +50,7 @@ function describe(task: TaskAnswer): string {
       .filter(Boolean)
       .join(" ");
   }
-  // Released clusters do not say what a task waits for.
+  // Fall back to the status, because older releases don't report what a task is waiting for.
   switch (task.status) {
     case "blocked":
       return "waiting for its parents";
@@ -120,7 +120,10 @@ export async function follow(client: Client, options: WatchOptions): Promise<voi
   }
 }
 
-/** A proof goes on during an outage, so that is no reason to stop waiting for it. */
+/**
+ * Polls the task, returning retryable errors instead of throwing them. Workers keep proving during an outage,
+ * so we keep waiting.
+ */
 function taskOrOutage(client: Client, task_id: string): Promise<TaskAnswer | ClientError> {
   return client.tasks.get(task_id, { wait: POLL_S }).catch((error: unknown) => {
     if (error instanceof ClientError && error.retryable && !isUntrusted(error.cause)) return error;
@@ -167,7 +170,10 @@ function summary(task: TaskAnswer, saved: readonly string[] | undefined): readon
   ];
 }
 
-/** Without a majority, a call is repeated only as long as its last answer arrives within the time that the user wants to wait. */
+/**
+ * Creates a client that stops retrying early enough for its last response to arrive within the user's
+ * timeout, even without a quorum.
+ */
 export function waitingClient(options: Target & { readonly timeout_ms: number }): Client {
   return clientFor(options, Math.min(RETRY_FOR_MS, Math.max(0, options.timeout_ms - ANSWER_MS)));
 }

@@ -21,7 +21,7 @@ async function showWorkers(worker_id: string | undefined, { json, ...target }: T
   const items = await allWorkers(client);
   if (worker_id === undefined || (LIST.includes(worker_id) && !byPool(items).has(worker_id)))
     return json ? printJson({ items }) : console.log(workerTable(items));
-  // A pool that proves only with commands has no worker of its own id.
+  // A pool that only runs prover commands has no worker with the pool's own ID.
   const pool = byPool(items).get(worker_id);
   if (json && pool?.every((worker) => worker.worker_id !== worker_id)) return printJson({ items: pool });
   const worker = () => client.workers.get(worker_id);

@@ -1,10 +1,13 @@
-/** On an installed server, root's commands need no address and no token. */
+/** Lets root run commands on an installed server without specifying an address or token. */
 
 import { stateRootOf } from "../system/directories.ts";
 import { credentialVariables, readCredentials, trustAuthority } from "../tokens/credentials.ts";
 import { localClusters } from "./running.ts";
 
-/** Sets the variables for the credentials in `folder`, unless anything suggests that another cluster is meant. */
+/**
+ * Points the environment variables at the credentials in `folder`, unless the user appears to be targeting a
+ * different cluster.
+ */
 export function defaultToServer(
   folder: string,
   { url, state, replicas }: Readonly<Record<string, unknown>>,

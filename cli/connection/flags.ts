@@ -1,4 +1,4 @@
-/** Flags that several commands have, and parsers of values. A parser throws a {@link UsageProblem}. */
+/** Shared flags and value parsers. The parsers throw a {@link UsageProblem} for invalid values. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Command, OptionValues } from "commander";
@@ -9,13 +9,13 @@ import { REPLICA_COUNTS, type ReplicaCount } from "./running.ts";
 
 /** Selects a local cluster. */
 export interface ClusterChoice {
-  /** The number of replicas selects a cluster if several are running. */
+  /** Selects a cluster by its size if several are running. */
   readonly replicas: ReplicaCount | undefined;
-  /** Directory of the state of all local clusters; `.troika` in the project if absent. */
+  /** The state directory for all local clusters. Defaults to `.troika` in the project. */
   readonly state: string | undefined;
 }
 
-/** {@link withTarget} adds these flags. */
+/** The flags that {@link withTarget} adds. */
 export interface TargetFlags extends ClusterChoice {
   readonly url: string | undefined;
   readonly json: boolean;
@@ -76,7 +76,7 @@ export function withTarget(command: Command, needsCluster = (_: OptionValues) =>
     .option("--json", "print JSON")
     .hook("preAction", async (_, called) => {
       if (!needsCluster(called.opts())) return;
-      // Only root sees this file.
+      // This is true only for root, since other users can't see the file.
       if (existsSync(join(PATHS.admin, "url")))
         (await import("./default-target.ts")).defaultToServer(PATHS.admin, called.opts());
       const { TROIKA_TOKEN_FILE } = process.env;
@@ -86,7 +86,7 @@ export function withTarget(command: Command, needsCluster = (_: OptionValues) =>
   return withChoice(command).optionsGroup("Options:");
 }
 
-/** Adds `timeout`, in seconds. */
+/** Adds the `--timeout` flag, in seconds. */
 export function withTimeout(command: Command, what = "the result of an accepted task"): Command {
   return command.option(
     "--timeout <seconds>",

@@ -39,7 +39,10 @@ function servedCertificate(paths: Paths): X509Certificate | undefined {
   }
 }
 
-/** Resolves only once the server is authenticated, so no request can reach another server. */
+/**
+ * Opens a TLS connection, and resolves only after authenticating the server, so that no request can reach an
+ * impostor.
+ */
 function connectToHost(url: URL, paths: Paths): Promise<TLSSocket> {
   const host = bareHost(url);
   return new Promise((resolve, reject) => {

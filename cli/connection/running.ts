@@ -16,7 +16,7 @@ export type ReplicaCount = (typeof REPLICA_COUNTS)[number];
 function clustersIn(stateRoot: string): readonly { readonly name: string; readonly running: Running }[] {
   const names = existsSync(stateRoot) && !isForeignToRoot(stateRoot) ? readdirSync(stateRoot) : [];
   return names.flatMap((name) => {
-    // Another user could lead root's commands, with their secrets, to any address.
+    // As root, ignore other users' lock files, which could redirect our requests and secrets to any address.
     if (isForeignToRoot(join(stateRoot, name, "lock.json"))) return [];
     const running = runningCluster(join(stateRoot, name));
     return running === undefined ? [] : [{ name, running }];
@@ -44,7 +44,10 @@ export function runningAt(stateRoot: string, urls: readonly string[]): Running |
   return found?.running;
 }
 
-/** On an installed host, advice to start a local cluster would lead the operator away from the real one. */
+/**
+ * Returns advice for machines with an installed host, where suggesting `troika start` would lead the operator
+ * away from the real cluster.
+ */
 export function installedHostAdvice(paths: Paths = PATHS): string | undefined {
   if (!existsSync(join(paths.units, "troika.service"))) return undefined;
   return [
@@ -55,7 +58,10 @@ export function installedHostAdvice(paths: Paths = PATHS): string | undefined {
   ].join("\n");
 }
 
-/** @throws {Problem} if no cluster is running, or several are and `replicas` does not select one */
+/**
+ * Returns the running local cluster, and trusts its certificate.
+ * @throws {Problem} If none is running, or if several are and `replicas` doesn't select one.
+ */
 export function requireRunning(
   stateRoot: string,
   replicas: ReplicaCount | undefined,

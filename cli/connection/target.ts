@@ -1,4 +1,4 @@
-/** The coordinator that a command uses: `--url`, `TROIKA_URL`, or else the running local cluster. */
+/** Selects the cluster for a command: `--url`, then `TROIKA_URL`, then the running local cluster. */
 
 import { addresses } from "../../process/addresses.ts";
 import { type Client, type ClientOptions, createClient } from "../../src/client/index.ts";
@@ -11,7 +11,10 @@ import { requireRunning } from "./running.ts";
 
 export interface Target extends ClusterChoice {
   readonly url: string | undefined;
-  /** Gets each answer, whose headers the client does not return. Answers to the client's own probes are among them. */
+  /**
+   * Called with every response, including those to the client's own probes. Use it to read headers, which the
+   * client doesn't expose.
+   */
   readonly onAnswer?: (url: URL, answer: Response) => void;
 }
 
@@ -22,16 +25,22 @@ export function urlOf({ url }: Target): string | undefined {
   return TROIKA_URL ? addresses("TROIKA_URL", TROIKA_URL).join(",") : undefined;
 }
 
-/** Each warning is shown once, because many inputs can cause the same one. */
+/** The warnings printed so far. We deduplicate them, because many inputs can trigger the same one. */
 const warned = new Set<string>();
 
-/** @param shown the text with more details than the cluster's */
+/**
+ * Prints a warning unless `text` has been seen before.
+ * @param shown A more detailed message to print in place of `text`.
+ */
 export function warnOnce(text: string, shown = text): void {
   if (!warned.has(text)) warn(shown);
   warned.add(text);
 }
 
-/** Prints the warnings in answers to POST. In other answers, `warnings` describes a circuit or the cluster, and their commands show it. */
+/**
+ * Prints the warnings in a POST response. In other responses, `warnings` describes a circuit or the cluster,
+ * and the relevant command prints it.
+ */
 async function printWarnings(response: Response): Promise<void> {
   const body = await response
     .clone()
@@ -41,10 +50,13 @@ async function printWarnings(response: Response): Promise<void> {
   for (const text of Array.isArray(warnings) ? warnings.map(String) : []) warnOnce(text);
 }
 
-/** Each token file is opened once, because it may be a pipe. */
+/** Caches a reader for each token file, which may be a pipe that can be read only once. */
 const tokenFiles = new Map<string, () => string>();
 
-/** The token comes only from the environment, because arguments are visible in the process list. */
+/**
+ * Returns the token from `TROIKA_TOKEN_FILE` or `TROIKA_TOKEN`. There is no flag for it, because arguments
+ * are visible in the process list.
+ */
 export function currentToken(): string | undefined {
   const { TROIKA_TOKEN, TROIKA_TOKEN_FILE: path } = process.env;
   if (!path) return TROIKA_TOKEN || undefined;

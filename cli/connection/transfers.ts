@@ -1,4 +1,4 @@
-/** Files on the command line: `name=PATH`, and uploads and downloads that show their progress. */
+/** Parses `name=PATH` arguments, and shows progress for uploads and downloads. */
 import { statSync } from "node:fs";
 import { homedir } from "node:os";
 import { InvalidArgumentError } from "commander";
@@ -13,14 +13,17 @@ import { noteUpload } from "./uploads.ts";
 
 export type NamedPaths = Readonly<Record<string, string>>;
 
-/** Parses one `name=PATH` of a flag that can be repeated. A wrong path is refused before any other file is uploaded. */
+/**
+ * Parses one `name=PATH` value of a repeatable flag. The path is checked here, so that a typo fails before
+ * any upload starts.
+ */
 export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
   const [, name = "", given = ""] = /^([^=]*)=(.+)$/s.exec(text) ?? [];
   if (given === "") throw new InvalidArgumentError("Use the form NAME=PATH, such as input=input.json.");
   if (!FILE_NAME.test(name))
     throw new InvalidArgumentError("The name must consist of lowercase letters, digits, - and _.");
   if (Object.hasOwn(before, name)) throw new InvalidArgumentError(`The name ${name} is used twice.`);
-  // Most shells leave a tilde after "=" as it is.
+  // Expand the tilde ourselves, because most shells don't do so after "=".
   const path = given.replace(/^~(?=\/)/, homedir);
   const found = statSync(path, { throwIfNoEntry: false });
   if (!found?.isFile())
@@ -28,10 +31,13 @@ export function namedPath(text: string, before: NamedPaths = {}): NamedPaths {
   return { ...before, [name]: path };
 }
 
-/** A file on this machine cannot be read or written. */
+/** Thrown when a local file can't be read or written. */
 export class DiskProblem extends Problem {}
 
-/** @throws {ClientError} or a {@link DiskProblem} */
+/**
+ * Runs a file transfer with a progress display. Errors other than {@link ClientError} are converted to {@link
+ * DiskProblem}.
+ */
 export async function transfer(
   path: string,
   work: (options: UploadOptions) => Promise<StoredFile>,

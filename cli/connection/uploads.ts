@@ -1,7 +1,10 @@
-/** A command that fails between an upload and the request that names the file must leave no hold on it. */
+/**
+ * Tracks uploaded files, so that we can release their holds if the command fails before a task or circuit
+ * uses them.
+ */
 import { releaseHolds } from "../../src/client/holds.ts";
 
-/** The cluster keeps the bytes so long, so that a repeat of the command need not upload them again. */
+/** How long the cluster keeps a released file, so that rerunning the command doesn't upload it again. */
 const KEEP_MS = 3_600_000;
 const uploaded: string[] = [];
 

@@ -1,4 +1,7 @@
-/** The R2 bucket that a first deployment adds. Its name begins with that of its Worker, because two clusters in one bucket delete each other's files. */
+/**
+ * Creates the R2 bucket for a first deployment. It is named after its Worker, because two clusters that
+ * shared a bucket would delete each other's files.
+ */
 import { readFileSync } from "node:fs";
 import { parse, stringify } from "smol-toml";
 import { writeWhole } from "../../process/files/write-whole.ts";
@@ -17,10 +20,13 @@ interface Bucket {
 
 export const BUCKET_ID_DIGITS = 12;
 const ADDED_NAME = new RegExp(`^(.+)-files-[0-9a-f]{${BUCKET_ID_DIGITS}}$`);
-/** Codes of Cloudflare's API. */
+/** Cloudflare API error codes, as they appear in wrangler's output. */
 const [NO_SUBSCRIPTION, OWNED_ALREADY] = ["[code: 10042]", "[code: 10004]"];
 
-/** The name of a bucket has at most 63 lower-case letters, digits and dashes. */
+/**
+ * Converts a script name to a bucket name prefix. Bucket names are limited to 63 lowercase letters, digits
+ * and dashes.
+ */
 const stemOf = (script: string): string =>
   script
     .toLowerCase()
@@ -34,7 +40,10 @@ const bucketOf = ({ config }: DeployTarget): Bucket | undefined =>
 export const hasStore = (target: DeployTarget): boolean =>
   bucketOf(target) !== undefined || Boolean(target.vars.S3_URL);
 
-/** @throws {Problem} if a Worker would get the added bucket of another one, or would lose its own */
+/**
+ * Throws a {@link Problem} if deploying would give the Worker a bucket that we created for another Worker, or
+ * disconnect it from its own.
+ */
 export function requireOwnBucket(target: DeployTarget, deployed: Deployed | undefined): void {
   const { path, script } = target;
   const configured = bucketOf(target)?.bucket_name ?? "";
@@ -50,7 +59,10 @@ export function requireOwnBucket(target: DeployTarget, deployed: Deployed | unde
     );
 }
 
-/** Earlier releases deployed without a bucket if the account had no R2 subscription. */
+/**
+ * Warns if the cluster has no file store. Earlier releases deployed without a bucket if the account had no R2
+ * subscription.
+ */
 export function warnOfMissingStore(target: DeployTarget, deployed: Deployed | undefined): void {
   if (hasStore(target) || deployed?.secrets.includes("S3_URL")) return;
   const name = `${stemOf(target.script)}-files`;
@@ -59,7 +71,10 @@ export function warnOfMissingStore(target: DeployTarget, deployed: Deployed | un
   );
 }
 
-/** Appends to the text of a TOML file, because wrangler's own function would drop its comments. */
+/**
+ * Adds the bucket to the wrangler configuration. For TOML we append the text ourselves, because wrangler's
+ * patch function would drop comments.
+ */
 async function configure({ path, environment }: DeployTarget, bucket: Bucket): Promise<void> {
   const buckets = { r2_buckets: [bucket] };
   const patch = environment === undefined ? buckets : { env: { [environment]: buckets } };
@@ -69,12 +84,16 @@ async function configure({ path, environment }: DeployTarget, bucket: Bucket): P
   }
   const old = readFileSync(path, "utf8");
   const text = old + `\n${stringify(patch).trim()}\n`.replaceAll("\n", old.includes("\r\n") ? "\r\n" : "\n");
-  // A list that is written inline cannot be extended.
+  // Check that the result still parses, since TOML doesn't allow extending an inline array.
   parse(text.replace(/^\uFEFF/, ""));
   await writeWhole(new Map([[path, text]]));
 }
 
-/** @param id the same in each attempt, so that a repeat finds the bucket of an interrupted one */
+/**
+ * Creates the bucket and adds it to the configuration.
+ * @param id The name's suffix. It must be stable across retries, so that a rerun finds the bucket from an
+ *   interrupted attempt.
+ */
 export async function addBucket(
   root: string,
   target: DeployTarget,

@@ -1,6 +1,7 @@
 /**
- * Deploys the scripts of a group one after the other: each only when all replicas work, and after leadership was handed to a replica
- * in another script. A group whose replicas share a script is then spread: one replica after the other moves to a script without any.
+ * Performs a rolling deployment, one script at a time. Before each script, we wait until all replicas are
+ * healthy and transfer leadership to a replica in another script. Afterward, any replicas that share a script
+ * are moved to unused scripts, one at a time.
  */
 import { randomUUID } from "node:crypto";
 import type { Unstable_RawConfig as RawConfig } from "wrangler";
@@ -14,25 +15,30 @@ export interface RollingOptions extends Layout {
   readonly raw: RawConfig;
   readonly path: string;
   readonly cluster_id: string;
-  /** The group is undefined if it does not exist yet. */
+  /** The running cluster, or undefined if it doesn't exist yet. */
   readonly group: RunningGroup | undefined;
-  /** Nothing is deployed: wrangler only checks the configurations. */
+  /** If true, wrangler only validates the configurations and deploys nothing. */
   readonly dry: boolean;
   /** Runs `wrangler deploy` with these arguments. */
   readonly wrangler: (args: readonly string[]) => Promise<void>;
   readonly say: (line: string) => void;
 }
 
-/** Restarts the replica of the script at once. By default a busy one keeps its old code for minutes. */
+/**
+ * Makes the script's replica restart immediately. By default, a busy one keeps running the old code for
+ * minutes.
+ */
 const AT_ONCE = ["--durable-objects-code-update-mode", "immediate"];
 
 export async function deployRolling(options: RollingOptions): Promise<void> {
   const { raw, replicas, group, dry, say } = options;
   const scripts = scriptsOf(raw.name ?? "troika", replicas);
-  // A script can be bound to another one only when that exists. One that exists keeps its bindings.
+  // A binding's target script must exist, so first create the missing scripts without bindings to each other.
+  // Existing scripts keep theirs.
   const missing = scripts.filter(({ name }) => !options.existing.get(name)?.replicas.length);
   if (group === undefined) {
-    // Also a script that cannot call the others yet must know where they are: it would bootstrap a group of its own.
+    // Set PEERS even on scripts that can't call the others yet. Otherwise each would bootstrap its own
+    // cluster.
     const usual = peersOf(new Map(scripts.map(({ binding }, at) => [`coordinator-${at + 1}`, binding])));
     const vars = { PEERS: deployedPeers(options, options.cluster_id) ?? usual };
     if (!dry) for (const script of missing) await send(options, script, [script], vars);
@@ -45,7 +51,7 @@ export async function deployRolling(options: RollingOptions): Promise<void> {
   for (const script of missing) await send(options, script, [script], vars);
   await deployEach(options, group, scripts);
   const moved = await spread(group, scripts, say);
-  // Routers start with the addresses of their configuration.
+  // Redeploy after a move, because routers take their initial replica addresses from the configuration.
   if (moved) await deployEach(options, group, scripts);
 }
 
@@ -55,7 +61,7 @@ async function placesOf(group: RunningGroup): Promise<ReadonlyMap<string, string
   return new Map(members.map(({ node_id, address }) => [node_id, address ?? "REPLICA"]));
 }
 
-/** The script with the leader comes last, so that leadership is handed over only once. */
+/** Deploys each script in turn. The leader's goes last, so that we transfer leadership only once. */
 async function deployEach(
   options: RollingOptions,
   group: RunningGroup,
@@ -79,7 +85,7 @@ async function deployEach(
   }
 }
 
-/** Moves replicas out of scripts that have several into those that have none. Returns whether there were any. */
+/** Moves replicas from shared scripts into empty ones, and returns whether any were moved. */
 async function spread(
   group: RunningGroup,
   scripts: readonly Script[],

@@ -1,14 +1,19 @@
 /**
- * Which Worker `wrangler deploy` would change. Wrangler takes the file from a search of all parent folders, and the environment and the
- * name from flags, variables and `.env` files. The file is always named, and the rest is read here as wrangler reads it, so that the
- * checks and the upload concern the same Worker.
+ * Determines which Worker `wrangler deploy` would change, so that our checks apply to the same one.
+ *
+ * Wrangler searches parent directories for its configuration, and reads the environment and Worker name from
+ * flags, environment variables and `.env` files. We always pass the configuration explicitly, and resolve the
+ * rest the same way wrangler does.
  */
 import { resolve } from "node:path";
 import type { Unstable_Config as Config, Unstable_RawConfig as RawConfig } from "wrangler";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { prepareProject } from "../project/wrangler.ts";
 
-/** Workers Builds sets the last two. With the first of them, wrangler renames every upload. */
+/**
+ * The environment variables that select a Worker. Workers Builds sets the last two, and
+ * WRANGLER_CI_OVERRIDE_NAME renames every upload.
+ */
 const VARIABLES = ["CLOUDFLARE_ENV", "WRANGLER_CI_OVERRIDE_NAME", "WRANGLER_CI_MATCH_TAG"] as const;
 const FLAGS = [
   "config",
@@ -33,24 +38,27 @@ export interface DeployTarget {
   readonly path: string;
   readonly config: Config;
   readonly raw: RawConfig;
-  /** The variables of the configuration and of `--var`. */
+  /** The configuration's variables, merged with any `--var` flags. */
   readonly vars: Readonly<Record<string, unknown>>;
   readonly environment: string | undefined;
   /** The name under which wrangler uploads. */
   readonly script: string;
-  /** Workers Builds has replaced the name that the user chose. */
+  /** Whether Workers Builds has overridden the name that the user chose. */
   readonly is_renamed: boolean;
   readonly isWorkersBuild: boolean;
   readonly secrets_file: string | undefined;
-  /** The flags with which other commands of wrangler use the same configuration and account. */
+  /** The flags that make other wrangler commands use the same configuration and account. */
   readonly account: readonly string[];
-  /** What the environment and `.env` files specify about Cloudflare's API. */
+  /** Cloudflare API settings from the environment and `.env` files. */
   readonly api: Pick<Variables, (typeof API_VARIABLES)[number]>;
   /** The arguments for `wrangler deploy`, without `--config`. */
   readonly args: readonly string[];
 }
 
-/** Takes out the flags that choose the Worker. Wrangler also accepts `--e`, `-e=x` and `--envFile a b`. */
+/**
+ * Extracts the flags that select the Worker, including wrangler's alternative forms, such as `--e`, `-e=x`
+ * and `--envFile a b`.
+ */
 function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly rest: readonly string[] } {
   const [unread, rest, flags]: [string[], string[], Flags] = [[...args], [], {}];
   for (let arg = unread.shift(); arg !== undefined; arg = unread.shift()) {
@@ -74,7 +82,10 @@ function splitFlags(args: readonly string[]): { readonly flags: Flags; readonly 
   return { flags, rest };
 }
 
-/** Wrangler loads `.env` files into its own environment. Only its function for local secrets exposes that loader. */
+/**
+ * Reads the environment as wrangler will see it, including `.env` files. We use its function for local
+ * secrets, which is the only access to its loader.
+ */
 async function variablesIn(folder: string, flags: Flags): Promise<Variables> {
   const { unstable_getVarsForDev } = await import("wrangler");
   const stems = [".env", ...(flags.env ?? []).map((name) => `.env.${name}`)];
@@ -93,7 +104,10 @@ async function variablesIn(folder: string, flags: Flags): Promise<Variables> {
   }
 }
 
-/** A rolling deployment gives each script its name and its configuration, so nothing else may choose them. */
+/**
+ * Rejects flags and environment variables that would override the script names or configurations of a rolling
+ * deployment.
+ */
 function requireOwnNames(flags: Flags, variables: Variables): void {
   if ((flags.config ?? flags.env ?? flags.name) !== undefined)
     throw new UsageProblem("--rolling works only with wrangler.toml, without --config, --env or --name.");
@@ -118,7 +132,10 @@ async function read(path: string, env = ""): Promise<Pick<DeployTarget, "config"
   }
 }
 
-/** @param root the folder in which wrangler is started */
+/**
+ * Resolves the deployment's target from wrangler's arguments.
+ * @param root Wrangler's working directory.
+ */
 export async function deployTarget(
   root: string,
   given: readonly string[],

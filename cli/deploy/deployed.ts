@@ -1,15 +1,18 @@
-/** Asks Cloudflare what a script has now. A deployment replaces all its bindings, and the cluster's address may be unknown. */
+/**
+ * Reads a script's current bindings from Cloudflare, since a deployment replaces all of them. We can't ask
+ * the cluster, whose address may be unknown.
+ */
 import * as z from "zod";
 import { Problem } from "../../process/problem.ts";
 import { askWrangler } from "../project/wrangler.ts";
 
 export interface Deployed {
-  /** Names of the bindings to the replicas' class. */
+  /** The names of the Durable Object bindings for replicas. */
   readonly replicas: readonly string[];
   readonly vars: Readonly<Record<string, string>>;
   /** The names of the script's secrets. */
   readonly secrets: readonly string[];
-  /** The R2 bucket of the binding `FILES`. */
+  /** The R2 bucket bound as `FILES`. */
   readonly bucket?: string | undefined;
 }
 
@@ -17,7 +20,7 @@ export function hasTokens({ vars, secrets }: Deployed): boolean {
   return [...Object.keys(vars), ...secrets].some((name) => name.startsWith("TROIKA_TOKENS"));
 }
 
-/** Resolves undefined if there is no such script. */
+/** Looks up a deployed script. Resolves to undefined if it doesn't exist. */
 export type ReadDeployed = (script: string) => Promise<Deployed | undefined>;
 
 const deployment = z.object({ versions: z.array(z.object({ version_id: z.string() })) });
@@ -29,7 +32,7 @@ const binding = z.object({
 });
 const version = z.object({ resources: z.object({ bindings: z.array(binding).default([]) }) });
 
-/** Wrangler's words, with the codes of Cloudflare's API for a script that does not exist. */
+/** Matches the wrangler message and Cloudflare API codes for a script that doesn't exist. */
 const NO_SCRIPT = /\[code: (?:10007|10090)\]|has no deployments/;
 
 export function deployedOf(bindings: readonly z.output<typeof binding>[]): Deployed {
@@ -44,11 +47,14 @@ export function deployedOf(bindings: readonly z.output<typeof binding>[]): Deplo
   };
 }
 
-/** @param flags of wrangler, which choose the configuration and the account */
+/**
+ * Returns a function that looks up scripts through wrangler.
+ * @param flags Wrangler flags that select the configuration and account.
+ */
 export function readDeployed(root: string, flags: readonly string[]): ReadDeployed {
   async function ask(script: string, ...command: readonly string[]): Promise<unknown> {
     const stdout = await askWrangler(root, [...command, "--name", script, "--json", ...flags]);
-    // Wrangler may first say that it uses a proxy.
+    // Skip anything before the JSON, such as wrangler's notice about using a proxy.
     return JSON.parse(stdout.slice(stdout.search(/^\{/m)));
   }
   return async (script) => {

@@ -25,7 +25,10 @@ import { RunningGroup } from "./running-group.ts";
 
 const OPERATOR = "admin";
 
-/** A public name for the run that has this token. The script has it in `DEPLOYMENT` until the next deployment. */
+/**
+ * Derives a non-secret ID for this setup from its token. It stays in the script's `DEPLOYMENT` variable until
+ * the next deployment.
+ */
 const idOf = (token: string): string => hash("sha256", `deployment ${token}`).slice(0, BUCKET_ID_DIGITS);
 
 /** Whether any of the cluster's scripts has tokens that the run with this ID didn't upload. */
@@ -46,7 +49,7 @@ async function hasOtherTokens(
   return [...existing.values()].some(isOther);
 }
 
-/** @throws {Problem} if the setup would replace an unrelated Worker */
+/** Throws a {@link Problem} if the setup would replace an unrelated Worker. */
 function requireTroika({ path }: DeployTarget, { existing }: Layout): void {
   for (const [name, { replicas }] of existing) {
     if (replicas.length > 0) continue;
@@ -69,7 +72,10 @@ export class FirstDeployment {
     this.#token = token;
   }
 
-  /** Returns undefined if the cluster already has tokens, unless they come from this directory's unfinished run. */
+  /**
+   * Starts or resumes the setup. Returns undefined if the cluster already has tokens, unless they came from
+   * our own unfinished run.
+   */
   static async of(
     target: DeployTarget,
     layout: Layout,
@@ -102,7 +108,7 @@ export class FirstDeployment {
     return own !== undefined && !hasTokens(own);
   }
 
-  /** Saves the token, and adds a bucket. Returns further arguments for wrangler. */
+  /** Saves the token and creates a bucket if needed. Returns additional arguments for wrangler. */
   async prepare(root: string, jurisdiction: string | undefined): Promise<readonly string[]> {
     const [secrets, id] = [join(this.#folder, "tokens.json"), idOf(this.#token)];
     await orProblem("Nothing was deployed", this.#save(secrets));
@@ -110,7 +116,8 @@ export class FirstDeployment {
     const { existing, replicas } = this.#layout;
     if (!hasStore(this.#target) && !existing.get(this.#target.script)?.secrets.includes("S3_URL"))
       await addBucket(root, this.#target, id, jurisdiction);
-    // The upload would replace tokens that were uploaded after an interruption.
+    // Skip the secrets file if every script has tokens. It would overwrite any that were uploaded since an
+    // interrupted run.
     const haveTokens = [...existing.values()].filter((script) => script.secrets.includes("TROIKA_TOKENS"));
     return [
       "--var",
@@ -127,7 +134,11 @@ export class FirstDeployment {
     await flush(dirname(this.#folder)).catch(() => {});
   }
 
-  /** @param addresses those that wrangler has reported. `TROIKA_URL` may name another cluster, which must not get the token. */
+  /**
+   * Waits for the cluster to become healthy, saves its address and prints the next steps. Pass the addresses
+   * that wrangler reported, because `TROIKA_URL` may point to another cluster, which must not receive the
+   * token.
+   */
   async finish([url]: readonly string[]): Promise<void> {
     if (url === undefined)
       throw new Problem(

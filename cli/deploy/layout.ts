@@ -4,13 +4,18 @@ import { scriptsOf } from "../worker/scripts.ts";
 import type { Deployed, ReadDeployed } from "./deployed.ts";
 
 export interface Layout {
-  /** Number of scripts. It never falls below what is bound, because a member may be in any of them. */
+  /**
+   * The number of scripts. It always covers every bound script, because any of them may contain a replica.
+   */
   readonly replicas: number;
-  /** The scripts that are deployed already, by name. */
+  /** The scripts that are already deployed, keyed by name. */
   readonly existing: ReadonlyMap<string, Deployed>;
 }
 
-/** @param configured number of scripts that the configuration asks for */
+/**
+ * Looks up all of a cluster's scripts.
+ * @param configured The number of scripts that the configuration calls for.
+ */
 export async function readLayout(read: ReadDeployed, name: string, configured: number): Promise<Layout> {
   const first = await read(name);
   const bound = (first?.replicas ?? []).map((binding) => Number(/\d+$/.exec(binding) ?? 1));
@@ -23,14 +28,14 @@ export async function readLayout(read: ReadDeployed, name: string, configured: n
   return { replicas, existing };
 }
 
-/** `PEERS` of this cluster, if one of its scripts has it. */
+/** Returns the cluster's deployed `PEERS` setting, if any of its scripts has one. */
 export function deployedPeers({ existing }: Layout, cluster_id: string): string | undefined {
   return scriptsWith(existing, cluster_id).find(({ vars }) => vars.PEERS)?.vars.PEERS;
 }
 
 /**
- * Whether the cluster is whole, in one script or in all. Otherwise `--first` may run: it creates the cluster, continues where it
- * was interrupted, or restores bindings that `wrangler deploy` has removed.
+ * Checks whether the cluster is fully deployed, in a single script or in several. If it isn't, `--first` is
+ * allowed to create it, resume an interrupted deployment, or restore bindings that `wrangler deploy` removed.
  */
 export function isBootstrapped(layout: Layout, cluster_id: string): boolean {
   const own = scriptsWith(layout.existing, cluster_id);
@@ -38,7 +43,10 @@ export function isBootstrapped(layout: Layout, cluster_id: string): boolean {
   return own.filter(({ replicas }) => replicas.length >= layout.replicas).length === layout.replicas;
 }
 
-/** In another jurisdiction, the same names mean other objects, which are empty. */
+/**
+ * Rejects a change of jurisdiction, because the replicas' names would then resolve to different, empty
+ * Durable Objects.
+ */
 export function requireSameJurisdiction(
   { existing }: Layout,
   cluster_id: string,
@@ -53,7 +61,10 @@ export function requireSameJurisdiction(
   }
 }
 
-/** `wrangler secret` creates a script without bindings. */
+/**
+ * Returns the scripts that belong to this cluster. Skips those without bindings, which `wrangler secret` can
+ * create.
+ */
 function scriptsWith(existing: Layout["existing"], cluster_id: string): readonly Deployed[] {
   return [...existing.values()].filter(
     ({ replicas, vars }) => replicas.length > 0 && (vars.CLUSTER_ID || "troika") === cluster_id,

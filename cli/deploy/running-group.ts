@@ -1,11 +1,11 @@
-/** Queries and controls the running group during a rolling deployment. */
+/** Queries and controls the running cluster during a rolling deployment. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import type { ClusterView } from "../../src/api/members.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 
 const POLL_MS = 100;
-/** A replica that starts reads its tables first. One that is moved receives all data. */
+/** Long enough for a restarted replica to load its tables, or for a moved one to download all the data. */
 const WAIT_MS_MAX = 300_000;
 /** These statuses mean that the token or its role is wrong. */
 const REFUSED: ReadonlySet<number> = new Set([401, 403]);
@@ -16,7 +16,7 @@ function isOfLeader({ node_id, leader }: ClusterView): boolean {
   return node_id === leader;
 }
 
-/** Calls `look` until it reports no problem. If the time runs out, its last report becomes the error. */
+/** Polls `look` until it reports no problem. On timeout, throws with the last problem that it reported. */
 async function untilNothing(look: () => Promise<string | undefined>): Promise<void> {
   for (const deadline = Date.now() + WAIT_MS_MAX; ; await sleep(POLL_MS)) {
     let found: string | undefined;
@@ -41,7 +41,10 @@ export class RunningGroup {
     this.#client = client;
   }
 
-  /** Waits for the leader's view. Without a leader any replica answers, and one that takes no part lists no members at all. */
+  /**
+   * Waits for the leader's view of the cluster. Without a leader, any replica may respond, including a
+   * non-member whose member list is empty.
+   */
   async view(): Promise<ClusterView> {
     let view = await this.#client.cluster.get();
     if (isOfLeader(view)) return view;
@@ -53,13 +56,13 @@ export class RunningGroup {
   }
 
   /**
-   * Resolves when every replica takes part and has applied what was committed, so that one of them may fail.
-   *
-   * @param deployment that these replicas must run
+   * Waits until every replica is healthy and caught up, so that it is safe to restart one.
+   * @param deployment The deployment ID that each of `replicas` must be running.
    */
   async healthy(deployment?: string, replicas: readonly string[] = []): Promise<void> {
     await untilNothing(async () => {
-      // Wakes an idle group: whether its replicas can work together is seen only when they do.
+      // Wake the cluster if it is idle. We can only tell whether the replicas can communicate while they are
+      // active.
       await this.#client.tasks.list({ limit: 1 });
       const view = await this.#client.cluster.get();
       if (!isOfLeader(view)) return NO_LEADER;
@@ -84,7 +87,10 @@ export class RunningGroup {
     });
   }
 
-  /** Replaces a member by one of the same name at another address. The old one takes part until the new one has all data. */
+  /**
+   * Replaces a replica with one of the same name at a new address. The old one remains a member until the new
+   * one has caught up.
+   */
   async move(node_id: string, address: string): Promise<void> {
     await this.#client.cluster.add({ node_id, address });
     await untilNothing(async () => {

@@ -12,7 +12,7 @@ import { RULES_VERSION } from "../../src/state-machine/rules.ts";
 import { orProblem } from "../connection/errors.ts";
 
 export const SKIP_FLAG = "--skip-version-check";
-/** Flag of wrangler that updates all replicas at the same time. */
+/** The wrangler flag that updates all replicas simultaneously. */
 const AT_ONCE = "--durable-objects-code-update-mode immediate";
 const TIMEOUT_MS = 5_000;
 
@@ -33,7 +33,7 @@ export function addressOf(url: string | undefined, routes: readonly Route[]): st
   return hosts[0] && `https://${hosts[0]}`;
 }
 
-/** The reason why this code cannot replace the running code; undefined if it can. */
+/** Returns why this release can't replace the running one, or undefined if it can. */
 export function obstacleTo(running: RunningVersions, atOnce: boolean): string | undefined {
   for (const kind of ["tables", "log", "messages"] as const) {
     const { oldest, newest } = VERSIONS[kind];
@@ -50,7 +50,10 @@ export function obstacleTo(running: RunningVersions, atOnce: boolean): string | 
 
 type Members = ClusterView["members"];
 
-/** @throws {Problem} if the replicas are in several scripts. A deployment of one of them alone would separate it from the others */
+/**
+ * Throws a {@link Problem} if the replicas span several scripts, because deploying just one would disconnect
+ * it from the others.
+ */
 function requireOneScript(url: string, members: Members): void {
   if (members.every(({ address }) => (address ?? "REPLICA") === "REPLICA")) return;
   throw new Problem(
@@ -59,8 +62,9 @@ function requireOneScript(url: string, members: Members): void {
 }
 
 /**
- * Checks the scripts of a cluster whose versions are not compared. There may be no cluster at `url` yet, or it may not answer.
- * @throws {Problem} if this deployment would separate the replicas
+ * Checks the script layout when the version check is skipped. It is fine if the cluster at `url` is down or
+ * doesn't exist yet.
+ * @throws {Problem} If this deployment would disconnect the replicas.
  */
 export async function checkScripts(url: string, token = ""): Promise<void> {
   const client = createClient({ url, retry_for_ms: 0, ...(token === "" ? {} : { token }) });
@@ -83,9 +87,8 @@ interface Deployment {
 }
 
 /**
- * Compares the versions of all replicas with this code. Returns the result as a sentence.
- *
- * @throws {Problem} if this code cannot replace the running code, or if the versions cannot be read
+ * Checks that this release is compatible with every replica, and returns a message for the user.
+ * @throws {Problem} If it is incompatible, or the versions can't be read.
  */
 export async function checkRunning(
   url: string,
@@ -99,7 +102,7 @@ export async function checkRunning(
   const answers = await Promise.allSettled(members.map(({ node_id }) => client.status(node_id)));
   const statuses = answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
   if (statuses.length === 0) throw new Problem(`No replica responded. ${asking}.`);
-  // A minority may have missed the entry that raised the version of the rules.
+  // Require a quorum, because a minority may have missed the log entry that raised the state machine version.
   const voters = members.filter(({ role }) => role !== "learner").map(({ node_id }) => node_id);
   const answered = voters.filter((voter) => statuses.some(({ node_id }) => node_id === voter));
   if (2 * answered.length <= voters.length)

@@ -3,7 +3,10 @@ import { rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Unstable_RawConfig as RawConfig } from "wrangler";
 
-/** The copy is written next to the original at `path`, because the paths in it are relative to that directory. */
+/**
+ * Calls `use` with a temporary configuration file. We write it next to the original at `path`, so that its
+ * relative paths still resolve.
+ */
 export async function withConfiguration(
   path: string,
   script: string,

@@ -23,7 +23,10 @@ function hasRoutes({ config, args }: DeployTarget): boolean {
   return routes.length > 0 || args.some((arg) => /^--(?:route|domain)s?(?:=|$)/.test(arg));
 }
 
-/** No wrangler command reports this, so the request goes to the API with wrangler's credentials. */
+/**
+ * Checks whether the workers.dev address is enabled. No wrangler command reports this, so we call the API
+ * with wrangler's credentials.
+ */
 async function askApi(root: string, { api, config, account, script }: DeployTarget): Promise<boolean> {
   async function ask<Value>(
     schema: z.ZodType<Value>,
@@ -34,7 +37,7 @@ async function askApi(root: string, { api, config, account, script }: DeployTarg
     try {
       return schema.parse(JSON.parse(stdout.slice(stdout.search(/^\{/m))));
     } catch {
-      // A parser's message could quote the credentials.
+      // Discard the parse error, which could quote the credentials.
       throw new Error(`wrangler did not report ${what}`);
     }
   }

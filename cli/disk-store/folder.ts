@@ -1,4 +1,7 @@
-/** The objects of a disk store. Each is a file whose path is its key, so the folder has the layout of a bucket. */
+/**
+ * Reads and writes a disk store's objects. Each object is a file whose relative path is its key, so the
+ * directory has the same layout as a bucket.
+ */
 
 import { createHash, randomUUID } from "node:crypto";
 import { createWriteStream, mkdirSync, renameSync, rmdirSync } from "node:fs";
@@ -9,16 +12,19 @@ import { finished } from "node:stream/promises";
 import { flush } from "../../process/files/flush.ts";
 import { chunksIn, pipeAndFree } from "../system/chunks.ts";
 
-/** No segment of a key begins with a dot, so a key can neither leave the folder nor name the scratch folder. */
+/** Key segments can't start with a dot, which prevents path traversal and access to the scratch directory. */
 const SEGMENT = /^[\w-][\w.-]*$/;
 const WRITE_BYTES = 2 ** 20;
 
-/** A host or a local cluster has a disk store if this folder exists in its directory. */
+/** Returns the disk store's path. A host or local cluster has a disk store if this directory exists. */
 export function storeFolder(directory: string): string {
   return join(directory, "store");
 }
 
-/** Objects are written here first. Whatever a crash has left in this folder can be deleted. */
+/**
+ * Returns the directory for objects that are still being written. Anything left there by a crash is safe to
+ * delete.
+ */
 export function scratchFolder(folder: string): string {
   return join(folder, ".partial");
 }
@@ -33,13 +39,16 @@ export function unlessMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== "ENOENT") throw error;
 }
 
-/** The directories between an object and the store's folder, from the innermost. */
+/** Returns an object's parent directories within the store, innermost first. */
 function parentsOf(folder: string, key: string): readonly string[] {
   const parent = dirname(key);
   return parent === "." ? [] : [join(folder, parent), ...parentsOf(folder, parent)];
 }
 
-/** Resolves when the object would survive a power failure. If `content` fails, nothing is stored. */
+/**
+ * Writes an object atomically, and resolves once it is durable. If reading `content` fails, nothing is
+ * stored.
+ */
 export async function writeObject(folder: string, key: string, content: IncomingMessage): Promise<void> {
   const path = objectPath(folder, key);
   const partial = join(scratchFolder(folder), randomUUID());
@@ -61,7 +70,7 @@ export async function writeObject(folder: string, key: string, content: Incoming
   await Promise.all([...parentsOf(folder, key), folder].map(flush));
 }
 
-/** Returns the SHA-256 of these objects, one after the other. */
+/** Returns the SHA-256 of the objects' concatenated contents. */
 export async function hashObjects(
   folder: string,
   keys: readonly string[],
@@ -80,7 +89,10 @@ export async function hashObjects(
   return hash.digest("hex");
 }
 
-/** Also removes the directories that become empty. The deletion is synced, so that a power failure brings no secret input back. */
+/**
+ * Deletes objects and any directories left empty. The deletions are fsynced, so that a power failure can't
+ * bring back a private input.
+ */
 export async function deleteObjects(folder: string, keys: readonly string[]): Promise<void> {
   for (const key of keys) await rm(objectPath(folder, key), { force: true });
   const parents = [...new Set(keys.flatMap((key) => parentsOf(folder, key)))].sort().reverse();

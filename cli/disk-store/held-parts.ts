@@ -1,6 +1,9 @@
 /**
- * In a local cluster, one process has both the client's connection and the store. Its proxy holds the body of a part back, and the router
- * gets only a ticket. If the router admits the part, the store reads it from the client, so the bytes skip wrangler's two runtimes.
+ * Lets uploads to a local cluster bypass wrangler's two runtimes.
+ *
+ * The local proxy and the disk store run in the same process. The proxy holds on to a part's request body and
+ * sends the router a ticket instead. If the router accepts the part, the store uses the ticket to read the
+ * body directly from the client.
  */
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -8,11 +11,17 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 const PART_PATH = /^\/api\/v1\/files\/[^/]+\/parts\/\d+$/;
 
 export class HeldParts {
-  /** Nothing is held until the Worker has called the store, because its variables may name a bucket instead. */
+  /**
+   * Set once the Worker has called the disk store. We don't hold any bodies until then, because it may be
+   * configured with a bucket instead.
+   */
   isStoreUsed = false;
   readonly #bodies = new Map<string, IncomingMessage>();
 
-  /** Returns a ticket if the request is a part of known length. The ticket begins with that length, and expires with the response. */
+  /**
+   * Holds the body and returns a ticket if the request uploads a part of known length. The ticket starts with
+   * that length, and expires when the response closes.
+   */
   hold(request: IncomingMessage, response: ServerResponse): string | undefined {
     const { method, url = "", headers } = request;
     const bytes = Number(headers["content-length"]);

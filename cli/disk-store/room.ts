@@ -3,9 +3,12 @@ import { statfsSync } from "node:fs";
 import { StoreFull } from "../../src/files/store.ts";
 import { megabytes } from "../terminal/progress.ts";
 
-/** A small disk keeps at most this share of its size for the log. */
+/** Caps the reserve at this fraction of the disk, for the sake of small disks. */
 const RESERVE_SHARE_MAX = 0.1;
-/** Other uploads stop this much earlier than results, because only finished tasks release their inputs. */
+/**
+ * The reserve multiplier for uploads other than results. Results get more space because tasks must finish
+ * before their inputs can be deleted.
+ */
 const INPUT_RESERVES = 1.5;
 
 export class Room {
@@ -19,7 +22,7 @@ export class Room {
     this.#reserve_bytes = reserve_bytes;
   }
 
-  /** @throws {StoreFull} */
+  /** Throws {@link StoreFull} if writing `bytes` more bytes would cut into the reserve. */
   require(bytes: number, for_results: boolean): void {
     const { bavail, blocks, bsize } = statfsSync(this.#folder);
     const reserve = Math.min(this.#reserve_bytes, RESERVE_SHARE_MAX * blocks * bsize);
@@ -31,7 +34,7 @@ export class Room {
     );
   }
 
-  /** Runs `write` if its bytes fit beside those of the other writes. */
+  /** Reserves space and runs `write`, taking other in-flight writes into account. */
   async use(bytes: number, for_results: boolean, write: () => Promise<void>): Promise<void> {
     this.require(bytes, for_results);
     this.#writing_bytes += bytes;

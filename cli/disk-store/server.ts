@@ -27,11 +27,11 @@ import {
 import { HeldParts } from "./held-parts.ts";
 import { Room } from "./room.ts";
 
-/** This is the default of `MAX_BACKLOG_BYTES`. */
+/** The space to leave for the Raft log. Matches the default of `MAX_BACKLOG_BYTES`. */
 const RESERVE_BYTES = 2e9;
 
 export interface DiskStore {
-  /** A Worker with these variables uses the store. They contain its secret. */
+  /** The settings that connect a Worker to this store, including its secret. */
   readonly variables: { readonly DISK_STORE: string };
   readonly held: HeldParts;
   close(): Promise<void>;
@@ -66,7 +66,7 @@ async function answer(
   const { pathname, searchParams: query } = new URL(request.url ?? "", "http://localhost");
   held.isStoreUsed = true;
   const for_results = query.get("for_results") === "true";
-  // If the store's disk has been unmounted, its objects must count neither as lost nor as deleted.
+  // Fail if the store's disk has been unmounted, so that we don't report its objects as lost or deleted.
   await stat(scratchFolder(folder));
   switch (pathname.slice(1) as DiskCall) {
     case "get":
@@ -106,7 +106,8 @@ async function answerFailure(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  // An answer in the middle of the body could reach the Worker as a broken connection, without its reason.
+  // Drain the request first. If we responded mid-upload, the Worker might see a broken connection instead of
+  // our error.
   await finished(request.resume()).catch(() => undefined);
   if (response.headersSent) response.destroy();
   else if (error.code === "ENOSPC" || error.code === "EDQUOT")
@@ -117,7 +118,7 @@ async function answerFailure(
 async function prepare(folder: string): Promise<void> {
   try {
     await chmod(folder, 0o700);
-    // The scratch folder itself stays, because a full disk may refuse a new one.
+    // Empty the scratch directory instead of recreating it, which could fail on a full disk.
     const scratch = scratchFolder(folder);
     await mkdir(scratch, { recursive: true });
     await chmod(scratch, 0o700);
@@ -131,8 +132,9 @@ async function prepare(folder: string): Promise<void> {
 }
 
 /**
- * @param folder must exist, and no other process may serve it
- * @param reserve_bytes uploads leave this much of the disk to the Raft log
+ * Starts the disk store on a loopback port.
+ * @param folder An existing directory that no other process is serving.
+ * @param reserve_bytes How much disk space uploads must leave for the Raft log.
  */
 export async function serveDiskStore(folder: string, reserve_bytes = RESERVE_BYTES): Promise<DiskStore> {
   await prepare(folder);
@@ -140,7 +142,8 @@ export async function serveDiskStore(folder: string, reserve_bytes = RESERVE_BYT
   const expected = hash("sha256", secret);
   const room = new Room(folder, reserve_bytes);
   const held = new HeldParts();
-  // The Worker limits the time of a part. It also closes idle connections, so that none closes just as a request enters it.
+  // Leave request and idle timeouts to the Worker. If we closed idle connections, one could close just as the
+  // Worker reused it.
   const timeouts = { requestTimeout: 0, keepAliveTimeout: 0, headersTimeout: 60_000 };
   const server = createServer(timeouts, (request, response) => {
     if (hash("sha256", request.headers.authorization ?? "") !== expected)

@@ -1,6 +1,9 @@
 /**
- * Recognises the store that a host last used, however its disk is mounted. Another folder in its place would look empty, and tasks
- * would fail for their lost files. Each start writes a new stamp into the store and beside it, so an older copy is refused too.
+ * Verifies that a host's disk store is the one that it last used, regardless of how the disk is mounted. A
+ * different directory would look empty, and tasks would fail with lost files.
+ *
+ * Each start writes a new random stamp both inside the store and next to it, so an outdated copy of the store
+ * is rejected too.
  */
 
 import { randomUUID } from "node:crypto";
@@ -32,7 +35,7 @@ async function write(path: string, text: string): Promise<void> {
   await flush(dirname(path));
 }
 
-/** @throws {Problem} */
+/** Throws a {@link Problem} if the store doesn't contain the expected stamp. */
 export async function requireSameStore(folder: string): Promise<void> {
   const expected = await read(beside(folder));
   if (expected === "" || (await read(inside(folder))).includes(expected)) return;
@@ -41,14 +44,17 @@ export async function requireSameStore(folder: string): Promise<void> {
   );
 }
 
-/** The store also keeps the previous stamp, so the two files agree after a crash, or if a full disk takes only one of them. */
+/**
+ * Writes a new stamp to both files. The one inside the store also keeps the previous stamp, so they still
+ * match if a crash or a full disk prevents the second write.
+ */
 export async function renewStamp(folder: string): Promise<void> {
   const stamp = `${randomUUID()}\n`;
   try {
     await write(inside(folder), (await read(beside(folder))) + stamp);
     await write(beside(folder), stamp);
   } catch (error) {
-    // A host with a full disk must start, so that files can be deleted.
+    // Ignore a full disk. The host has to start so that files can be deleted.
     if (!["ENOSPC", "EDQUOT"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
   }
 }

@@ -1,4 +1,7 @@
-/** The names and addresses by which clients know the hosts. They need not be a machine's own, as behind NAT or a load balancer. */
+/**
+ * The names and addresses that clients use to reach the hosts. Behind NAT or a load balancer, they differ
+ * from the machines' own.
+ */
 
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
@@ -22,8 +25,9 @@ export function withPublicName(text: string, earlier: readonly string[] = []): r
 }
 
 /**
- * The host of the URL `public` in `host.json`, which decides where the host listens. With a public name, that is on all addresses.
- * @param own the host of its address for other hosts
+ * Returns the hostname for the `public` URL in `host.json`, which determines where the host listens. A host
+ * with a public name listens on all interfaces.
+ * @param own The hostname of its peer address.
  */
 export function listeningHost(own: string, public_names: readonly string[], hosts: number): string {
   const remote = public_names.filter((name) => !isLoopback(urlHost(name)));
@@ -55,7 +59,7 @@ export function advertisedUrls(settings: Addresses): readonly string[] {
   return hasOnePerHost ? named.map((host) => urlAt(host, settings)) : clientUrls(settings);
 }
 
-/** A host that listens on one IP address is reached only there. */
+/** Returns the host's IP address if it listens on just that one. */
 function soleAddress(settings: HostSettings): string | undefined {
   const { hostname } = new URL(settings.public);
   return /^(\[.*|[\d.]+)$/.test(hostname) && !["0.0.0.0", "[::]"].includes(hostname) ? hostname : undefined;
@@ -68,9 +72,11 @@ export function coversUrl(certificate: string, url: string): boolean {
 }
 
 /**
- * The addresses at which this host serves clients: at its first public name, and at the host name of its peer address. The second one is
- * needed because several hosts can share a public name. A publicly trusted certificate rarely covers that second address, so such a host
- * reports every name that its certificate does cover. Any of them may lead to another host of the cluster.
+ * Returns this host's client URLs: its first public name, and the hostname of its peer address, since several
+ * hosts can share a public name.
+ *
+ * A publicly trusted certificate rarely covers the peer address, so in that case we return every name that it
+ * does cover. Any of those may lead to a different host in the cluster.
  */
 export function ownClientUrls(settings: HostSettings, publicCertificate?: string): readonly string[] {
   const named = (settings.public_names ?? []).map(urlHost).filter((name) => !isLoopback(name));
@@ -81,7 +87,7 @@ export function ownClientUrls(settings: HostSettings, publicCertificate?: string
   return covered.length > 0 ? covered : urlsOf(named.slice(0, 1));
 }
 
-/** The address at which a host's own machine reaches it, wherever its names point. `host.pem` covers it. */
+/** Returns the URL for reaching a host from its own machine, regardless of DNS. `host.pem` covers it. */
 export function localUrl(settings: HostSettings): string {
   return urlAt(soleAddress(settings) ?? "localhost", settings);
 }

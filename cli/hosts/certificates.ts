@@ -10,11 +10,14 @@ import { DAY_MS } from "../../src/config/variables.ts";
 import { createIdentity, type Identity } from "../system/x509.ts";
 
 const AUTHORITY_DAYS = 3_650;
-/** Apple's systems refuse a longer period. */
+/** The lifetime of a host certificate. Apple platforms reject anything longer. */
 const HOST_DAYS = 825;
 /** RFC 5280 sets this limit as `ub-common-name`. */
 const NAME_LENGTH_MAX = 64;
-/** The subject of an authority that `hosts init` has created. After a restore, it still names the earlier cluster. */
+/**
+ * Matches the subject of a CA created by `hosts init`. After a restore, it still contains the old cluster's
+ * name.
+ */
 const OWN_SUBJECT = /^CN=(Troika cluster .+)$/;
 
 async function write(directory: string, name: string, { key, certificate }: Identity): Promise<void> {
@@ -30,7 +33,7 @@ function readAuthority(directory: string): Identity {
     if (certificate.checkPrivateKey(createPrivateKey(key)))
       return { key, certificate: certificate.toString() };
   } catch {
-    // OpenSSL's message would not help.
+    // Fall through to our own error, which is more helpful than OpenSSL's.
   }
   throw new Problem(
     `In ${directory}, ca.pem must be a certificate, and ca.key must be its private key, without a passphrase.`,
@@ -38,9 +41,11 @@ function readAuthority(directory: string): Identity {
 }
 
 /**
- * Creates `ca.pem` and `ca.key` in `directory`. Running hosts trust only that authority, so it is never replaced. If it would end
- * before the certificates that it issues, or isn't valid yet because the clock was ahead, it is reissued. With the same name and key, old
- * and new copies accept the same hosts.
+ * Creates `ca.pem` and `ca.key` in `directory` if needed. An existing CA is never replaced, because running
+ * hosts trust only that one.
+ *
+ * We do reissue its certificate if it would expire before a new host certificate, or isn't valid yet because
+ * the clock was ahead. The name and key stay the same, so old and new copies accept the same hosts.
  */
 export async function ensureAuthority(directory: string, cluster_id: string): Promise<void> {
   const request = { name: `Troika cluster ${cluster_id}`.slice(0, NAME_LENGTH_MAX), days: AUTHORITY_DAYS };
@@ -65,15 +70,16 @@ export function hostCertificate(
   { replica, hostname }: Host,
   public_names: readonly string[] = [],
 ): Promise<Identity> {
-  // A host with a name listens on all addresses. Its own machine also reaches it on loopback, as at a container's published port.
-  // All hosts have the name localhost, because nginx checks one name for all of them, and no addresses.
+  // Include 127.0.0.1 for a host with a DNS name, which listens on all interfaces and may be reached over
+  // loopback, such as through a container's published port. Always include localhost, because nginx verifies
+  // all hosts against a single name and ignores IP addresses.
   const hostnames = [
     ...new Set([hostname, ...public_names, "localhost", ...(isIP(hostname) === 0 ? ["127.0.0.1"] : [])]),
   ];
   return createIdentity({ name: replica, hostnames, days: HOST_DAYS, issuer });
 }
 
-/** Writes `host.key` and `host.pem`, a new certificate for the host of a replica, to `directory`. */
+/** Issues a new host certificate, and writes it to `host.key` and `host.pem` in `directory`. */
 export async function issueCertificate(
   authority: string,
   directory: string,

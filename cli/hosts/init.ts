@@ -30,23 +30,28 @@ import { systemdUnit } from "./systemd-unit.ts";
 
 export interface InitOptions {
   readonly directory: string;
-  /** The default is the id of the earlier call, or `troika`. */
+  /** Defaults to the previous run's ID, or `troika`. */
   readonly cluster_id: string | undefined;
-  /** Address of each replica's host for the other hosts. An earlier call has given those that are missing. */
+  /**
+   * The peer address of each replica. Replicas that aren't listed keep their addresses from the previous run.
+   */
   readonly peers: Readonly<Record<string, string>>;
-  /** Clients reach every host at this port. The default is the port of the earlier call, or 8443. */
+  /** The client port on every host. Defaults to the previous run's port, or 8443. */
   readonly publicPort: number | undefined;
-  /** The default is the names of the earlier call. */
+  /** The names that clients use. Defaults to those of the previous run. */
   readonly public_names?: readonly string[] | undefined;
-  /** File with variables, among them the tokens. */
+  /** The path of a file with the cluster's settings, including its tokens. */
   readonly variables: string | undefined;
-  /** Address at which the replicas of a running cluster are reached until they have moved to the hosts. */
+  /** When migrating a running cluster, the address of its replicas until they have moved to the hosts. */
   readonly from?: string | undefined;
-  /** The folder is new, but its cluster exists. */
+  /** Set when creating a new directory for an existing cluster. */
   readonly is_joining?: boolean;
 }
 
-/** Hosts get keys for replicas with these names in advance, so that one can be added without a change of the others' files. */
+/**
+ * We generate keys for all of these replica names up front, so that adding a host doesn't change the other
+ * hosts' files.
+ */
 const NAMES = Array.from({ length: 9 }, (_, index) => `coordinator-${index + 1}`);
 const SECRET_BYTES = 32;
 const CLUSTER_ID = "troika";
@@ -54,7 +59,10 @@ export const PUBLIC_PORT = 8443;
 
 const writeSecret = (path: string, text: string) => writeWhole(new Map([[path, text]]), 0o600);
 
-/** The first replica bootstraps the group when it knows all others, so a new cluster needs their usual names. */
+/**
+ * Requires the standard replica names for a new cluster, because the first replica must find all the others
+ * before it bootstraps.
+ */
 function requireInitialMembers(names: readonly string[]): void {
   const usual = names.map((_, index) => `coordinator-${index + 1}`);
   if (![1, 3, 5, 7].includes(names.length) || usual.some((name) => !names.includes(name)))
@@ -70,7 +78,10 @@ export function keysOf(secret: string, replica: string, more: readonly string[] 
   );
 }
 
-/** @param urls where the hosts reach each other */
+/**
+ * Checks that peer addresses are secure and distinct, use the same scheme, and don't conflict with the client
+ * port.
+ */
 export function requireAddresses(urls: readonly string[], publicPort: number): void {
   for (const url of urls) requireSafe(url);
   if (new Set(urls).size < urls.length)
@@ -100,7 +111,7 @@ function checkedVariables(path: string | undefined, loopback: boolean): Readonly
   return variables;
 }
 
-/** The settings that an earlier call has written, one for each host. */
+/** Reads each host's settings from a previous run of `hosts init`. */
 function earlierSettings(directory: string): readonly HostSettings[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory)
@@ -108,7 +119,10 @@ function earlierSettings(directory: string): readonly HostSettings[] {
     .map((name) => readSettings(join(directory, name)));
 }
 
-/** With another id, the replicas would not find their data, and bootstrap a new cluster. */
+/**
+ * Chooses the cluster ID, and rejects any change to it. With a different ID, the replicas wouldn't find their
+ * data and would bootstrap a new cluster.
+ */
 function clusterIdOf(given: string | undefined, earlier: HostSettings | undefined): string {
   if (earlier === undefined || given === undefined || given === earlier.cluster_id)
     return given ?? earlier?.cluster_id ?? CLUSTER_ID;
@@ -118,8 +132,9 @@ function clusterIdOf(given: string | undefined, earlier: HostSettings | undefine
 }
 
 /**
- * Keeps what an earlier call has written, and changes only what is given. A host that does not know all others could bootstrap a cluster
- * of its own. Returns warnings for the operator.
+ * Creates or updates the hosts' directories, and returns warnings for the operator. Options that aren't
+ * specified keep their previous values, because a host with an incomplete peer list could bootstrap a
+ * separate cluster.
  */
 export async function initHosts(options: InitOptions): Promise<readonly string[]> {
   const { directory, variables, from } = options;
@@ -141,7 +156,8 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
   const public_names = options.public_names ?? earlier[0]?.public_names ?? [];
   if (public_names.length > 0 && !secure)
     throw new UsageProblem("--public-name needs addresses that begin with https://.");
-  // A server that `hosts install` has created has one file of tokens. A copy in this folder would become outdated.
+  // A server created by `hosts install` keeps its tokens in a single file. Read that one, since a copy here
+  // would go stale.
   const installed = installedHost(directory);
   const homes = installed ? [installed.directory] : names.map((name) => join(directory, name));
   const existing = homes.map((home) => join(home, "variables.json")).find(existsSync);
@@ -149,7 +165,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     throw new UsageProblem(
       `These hosts take their settings from ${installed.directory}, so leave out --variables.`,
     );
-  // An existing cluster keeps its retention of inputs.
+  // Preserve an existing cluster's input retention.
   const { INPUT_RETENTION } =
     existing === undefined
       ? { INPUT_RETENTION: options.is_joining ? undefined : "until-proved" }
@@ -169,7 +185,7 @@ export async function initHosts(options: InitOptions): Promise<readonly string[]
     const own = join(directory, replica);
     const tls = join(own, "tls");
     mkdirSync(own, { recursive: true, mode: 0o700 });
-    // This directory is copied to another machine.
+    // Give each host's directory its own .gitignore, because it will be copied to another machine.
     ignoreInGit(own);
     if (isNew && names.length === 1 && from === undefined && !given.S3_URL)
       mkdirSync(storeFolder(own), { recursive: true, mode: 0o700 });

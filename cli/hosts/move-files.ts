@@ -1,6 +1,7 @@
 /**
- * `hosts move-files`: moves the disk store of a stopped host into its bucket. The disk keeps all files until the bucket has returned
- * each of them unchanged, and then gives them up in one rename. So at any moment, one of the two stores has all files.
+ * `hosts move-files`: migrates a stopped host's disk store to its bucket. We read every file back from the
+ * bucket to verify it, and only then remove the local files with a single rename. One of the two stores is
+ * therefore always complete.
  */
 
 import { createHash, hash, randomUUID } from "node:crypto";
@@ -22,11 +23,14 @@ import { portState } from "../system/ports.ts";
 import { megabytes, withProgress } from "../terminal/progress.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 
-/** Each of these parts is held in memory. */
+/** The number of parts to copy concurrently. Each is buffered in memory. */
 const PARTS_AT_ONCE = 4;
 const RETRY_PAUSES_MS = [200, 1_000];
 
-/** The service can plant links in its directory, so root must not read or delete there with its own rights. */
+/**
+ * Permanently switches from root to the directory's owner. The service could plant symlinks there, so we must
+ * not read or delete as root.
+ */
 async function becomeOwnerOf(directory: string): Promise<void> {
   const owner = serviceEntryTo(storeFolder(directory)) ?? (await stat(directory).catch(unlessMissing));
   if (process.getuid?.() !== 0 || owner === undefined || owner.uid === 0) return;
@@ -43,7 +47,10 @@ async function requireStopped({ peers, replica }: HostSettings): Promise<void> {
     );
 }
 
-/** S3 needs the length of a body, which Node's `fetch` does not send with a stream. */
+/**
+ * Buffers request bodies, because S3 requires a Content-Length and Node's `fetch` doesn't send one for
+ * streams.
+ */
 const network: S3Settings["network"] = {
   fetch: async (url, { body, signal, ...init }: RequestInit) =>
     fetch(url, {
@@ -69,7 +76,10 @@ async function hashIn(bucket: FileStore, key: string): Promise<string | undefine
   return sha256.digest("hex");
 }
 
-/** Resolves only when the bucket has returned these bytes. It skips what an interrupted move has copied. */
+/**
+ * Uploads an object and verifies it by reading it back. Skips objects that an interrupted move has already
+ * copied.
+ */
 async function copy(bucket: FileStore, key: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
   const sha256 = hash("sha256", content);
   for (let failures = 0; ; failures++) {
@@ -85,14 +95,15 @@ async function copy(bucket: FileStore, key: string, content: Uint8Array<ArrayBuf
   }
 }
 
-/** Returns the number of bytes. */
+/** Copies all objects to the bucket, and returns their total size in bytes. */
 async function copyAll(
   folder: string,
   keys: readonly string[],
   bucket: FileStore,
   report: (state: string) => void,
 ): Promise<number> {
-  // The host will need to list the bucket, and this also tries the settings if there are no files.
+  // Check that we can list the bucket, as the host will need to. This also tests the settings if there is
+  // nothing to copy.
   await bucket.list("files/");
   const left = keys.toReversed();
   let [parts, bytes] = [0, 0];
@@ -118,11 +129,12 @@ async function removeStore(folder: string): Promise<void> {
   await flush(folder);
   await rm(scratch, { recursive: true });
   await removeStamp(folder);
-  // The folder stays if it is a mount point or has other content. The host then ignores it.
+  // This fails if the directory is a mount point or has other contents. That is fine, because the host will
+  // ignore it.
   await rmdir(folder).catch(() => undefined);
 }
 
-/** Returns a sentence for the operator. */
+/** Moves the files, and returns a summary for the operator. */
 export async function moveFiles(directory: string): Promise<string> {
   await becomeOwnerOf(directory);
   const settings = readSettings(directory);
@@ -144,7 +156,7 @@ export async function moveFiles(directory: string): Promise<string> {
       `The files were not moved: ${reason}. The disk still has all of them. Rerun the command to continue.`,
     );
   });
-  // The check of the port misses a host that runs in another container.
+  // Check for changes, because the port check can't detect a host running in another container.
   if ((await listKeys()).join() !== keys.join())
     throw new Problem(
       `${folder} changed during the move, so the host may still be running. Stop it, and rerun the command.`,

@@ -1,4 +1,7 @@
-/** What `hosts install` remembers between its runs. The file lies in root's folder of `hosts init`, where no service can change it. */
+/**
+ * The state that `hosts install` keeps between runs. It is stored in root's `hosts init` directory, where
+ * services can't modify it.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import * as z from "zod";
@@ -11,7 +14,10 @@ const FILE = "installation.json";
 
 export const pendingJoin = z.object({
   founding_id: z.string(),
-  /** The incarnations that had the invited name when the invitation was written. The join replaces no other. */
+  /**
+   * The replica incarnations that had this name when the invitation was created. The join may replace only
+   * these.
+   */
   replaces: z.array(z.string()),
 });
 
@@ -23,12 +29,17 @@ export const oldCluster = z.object({ urls: z.array(z.string()), founding_id: z.s
 export type OldCluster = z.output<typeof oldCluster>;
 
 const record = z.looseObject({
-  /** It is set once the host's directory is complete. From then on, that directory has the only file of tokens. */
+  /**
+   * Set once the host's directory is complete. From then on, that directory has the only copy of the tokens.
+   */
   host: z.object({ directory: z.string(), replica: z.string() }).optional(),
   backup: z.object({ folder: z.string(), mount: z.string() }).optional(),
-  /** It is set until an invited host is a member. */
+  /** Set while an invited host is still joining the cluster. */
   join: pendingJoin.optional(),
-  /** Invitations pass it on, so that every host of a restored cluster has it. */
+  /**
+   * The cluster that a restore replaced. Invitations include it, so that every host of the restored cluster
+   * knows about it.
+   */
   old_cluster: oldCluster.optional(),
   /** Set if the server only rehearses a restore. `bucket` identifies production's bucket, which it must never use. */
   rehearsal: z.object({ bucket: z.string().optional() }).optional(),
@@ -52,7 +63,10 @@ export function readRecord(hosts: string): InstallRecord | undefined {
   return result.data;
 }
 
-/** Returns undefined for a copy of root's folder, which is an ordinary folder of `hosts init`. */
+/**
+ * Returns the installed host, or undefined if `hosts` is only a copy of root's directory. A copy is treated
+ * as an ordinary `hosts init` directory.
+ */
 export function installedHost(hosts: string): InstallRecord["host"] {
   const host = readRecord(hosts)?.host;
   return host?.directory === pathsIn(join(hosts, "../../..")).host ? host : undefined;

@@ -1,6 +1,9 @@
 import { isLoopback } from "../../src/api/loopback.ts";
 
-/** Warns of a store that hosts on separate machines cannot share. It is no error, because each machine may run a gateway to one store. */
+/**
+ * Warns if hosts on separate machines use a loopback `S3_URL`. This isn't an error, because each machine may
+ * run a gateway to a shared store.
+ */
 export function storeWarnings(s3_url: unknown, host_urls: readonly string[]): readonly string[] {
   const machines = new Set(host_urls.map((url) => new URL(url).hostname).filter((name) => !isLoopback(name)));
   if (machines.size < 2 || !isLoopback(URL.parse(String(s3_url))?.hostname ?? "")) return [];

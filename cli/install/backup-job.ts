@@ -1,4 +1,7 @@
-/** The nightly backup job. It runs as root, so that no service can read or change the backup, which may have the authority's key. */
+/**
+ * The nightly backup job. It runs as root, so that services can't read or modify the backup, which may
+ * contain the CA's key.
+ */
 
 import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -22,7 +25,10 @@ export type BackupPlace = NonNullable<InstallRecord["backup"]>;
 export const BACKUP_UNIT = "troika-backup.service";
 const TIMER = "troika-backup.timer";
 
-/** @param completes whether the job also saves the settings of this machine's server */
+/**
+ * Returns the systemd unit for the backup job.
+ * @param completes Whether the job also saves the settings of this machine's server.
+ */
 function backupUnit(machine: Machine, { folder, mount }: BackupPlace, completes: boolean): string {
   const variables = Object.entries(credentialVariables(pathsIn(machine.root).job));
   const completion = `# Adds the server's settings. If that fails, the job has failed, although the data is saved.
@@ -54,7 +60,10 @@ PrivateTmp=yes
 `;
 }
 
-/** Root must be able to rely on the folder, and a backup must replace nothing else in it. */
+/**
+ * Resolves and validates a backup destination. It must be mounted, outside the host's data directory, and
+ * safe for root to write to.
+ */
 export function backupPlace(root: string, given: string): BackupPlace {
   const folder = realPath(resolve(given));
   unitWord(folder);
@@ -77,7 +86,7 @@ export async function writeBackupUnits(
   await machine.run("systemctl", "enable", "--now", TIMER);
 }
 
-/** Whether `backup --install` has installed the job, which then saves no server's settings. */
+/** Checks for a job installed by `backup --install`, which doesn't save any server's settings. */
 export function hasClusterJob(machine: Pick<Machine, "root">): boolean {
   const unit = join(pathsIn(machine.root).units, BACKUP_UNIT);
   return (
@@ -88,8 +97,9 @@ export function hasClusterJob(machine: Pick<Machine, "root">): boolean {
 }
 
 /**
- * A machine has one job. One that shares no address with the new job is of another cluster, which would be left without backups.
- * @param urls the addresses of the new job's cluster
+ * Prevents overwriting another cluster's backup job, since a machine can have only one. The existing job
+ * counts as another cluster's if it shares no address with the new one.
+ * @param urls The addresses of the new job's cluster.
  */
 export function requireNoOtherJob(root: string, urls: readonly string[]): void {
   const { job } = pathsIn(root);
@@ -111,7 +121,10 @@ export async function installBackupJob(machine: Machine, backup: BackupPlace): P
   warnIfOnlyNewestIsKept(backup.folder);
 }
 
-/** @param evidence returns what changes when the job succeeds, or undefined if it finds none */
+/**
+ * Runs the backup job now, and throws if it fails.
+ * @param evidence Returns a value that changes with each successful backup, or undefined if there is none.
+ */
 export async function runBackupJob(
   machine: Machine,
   folder: string,
@@ -120,12 +133,12 @@ export async function runBackupJob(
 ): Promise<void> {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const before = await evidence();
-  // With `start`, systemd would wait for the next attempt of a job that has failed.
+  // Use `restart`, because `start` would wait for the next scheduled retry of a failed job.
   const has_failed = await machine.run("systemctl", "restart", BACKUP_UNIT).then(
     () => false,
     () => true,
   );
-  // The evidence alone is not enough, because another machine's job may use the same folder.
+  // Check the exit status too, because another machine's job may be writing to the same directory.
   if (has_failed || [before, undefined].includes(await evidence()))
     throw await failureOf(machine, BACKUP_UNIT, failure);
 }

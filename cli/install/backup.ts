@@ -16,7 +16,11 @@ import { type Machine, perform, preparePrograms } from "./machine.ts";
 import { mountOf } from "./mounts.ts";
 import { acceptedSession } from "./session.ts";
 
-/** @param keep_days is left to the folder, so that a later `--keep` changes it */
+/**
+ * Installs the backup job and runs it once.
+ * @param keep_days Stored in the backup directory instead of the unit, so that a later `--keep` can change
+ *   it.
+ */
 export async function installBackup(
   machine: Machine,
   given: string,

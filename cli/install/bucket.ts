@@ -1,4 +1,4 @@
-/** Gives an installed server a bucket, and moves the files of its disk there. */
+/** Configures a bucket for an installed server, and migrates its files from disk. */
 import { writePrivate } from "../../process/files/private-folder.ts";
 import { Problem } from "../../process/problem.ts";
 import { keysIn, storeFolder } from "../disk-store/folder.ts";
@@ -19,8 +19,9 @@ export function hasFilesOnDisk(directory: string): Promise<boolean> {
 }
 
 /**
- * Returns the variables to add, or undefined if the host keeps its store. They are empty if an interrupted run has added them.
- * @param given the variables in `file`, the file of `--variables`
+ * Returns the S3 settings to add, or undefined if no migration is needed. The result is empty if an
+ * interrupted run has already added them.
+ * @param given The settings from `file`, which was passed to `--variables`.
  */
 export async function planBucket(
   paths: Paths,
@@ -47,14 +48,17 @@ function changeVariables(paths: Paths, change: (variables: Texts) => Texts): Pro
   return withTokensLocked(paths.variables, () => asOwnerOf(paths.variables, write));
 }
 
-/** Leaves the host stopped. After a failure, the host runs with its disk as before. */
+/**
+ * Moves the host's files to the bucket, and leaves the host stopped. On failure, restarts the host with its
+ * files intact.
+ */
 export async function moveToBucket(machine: Machine, added: Texts): Promise<void> {
   const paths = pathsIn(machine.root);
   // The host stops first, so that no file is added during the move.
   await machine.run("systemctl", "stop", HOST_UNIT);
   // `hosts move-files` reads the bucket from the host's settings.
   await changeVariables(paths, (variables) => ({ ...variables, ...added }));
-  // It runs in its own process, because it permanently drops root's rights.
+  // Run the move in a separate process, because it permanently drops root privileges.
   if (await runTroika(["hosts", "move-files", paths.host], {})) return;
   // If the files have already left the disk, the bucket has the only copy, and its settings must stay.
   if (await hasFilesOnDisk(paths.host))

@@ -45,7 +45,7 @@ export function validityError(certificate: string): string | undefined {
   return undefined;
 }
 
-/** Reports a file that exists, although the host's user couldn't read it. */
+/** Throws if a file that the host's user couldn't read does exist, which indicates a permission problem. */
 function requireAbsent(path: string): void {
   const stats = lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return;
@@ -76,7 +76,10 @@ export async function requireKeyPairs(
     );
 }
 
-/** @throws {Problem} if a running host would switch to a public certificate that its current clients reject */
+/**
+ * Throws a {@link Problem} if a running host would switch to a public certificate that its current clients
+ * would reject.
+ */
 export async function requireAcceptedCertificate(
   { host, paths }: Installed,
   { publicName }: InstallOptions,
@@ -92,7 +95,7 @@ export async function requireAcceptedCertificate(
     (url) => coversUrl(current, url) && !coversUrl(certificate, url),
   );
   const identities = await Promise.all(dropped.map(identityAt));
-  // This host doesn't need a name at which another host responds.
+  // The certificate doesn't need to cover names that point to other hosts.
   const needed = dropped.filter((_, at) => (identities[at]?.host ?? settings.replica) === settings.replica);
   const invalid = validityError(certificate);
   if (invalid === undefined && needed.length === 0) return;

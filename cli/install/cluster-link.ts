@@ -10,10 +10,10 @@ import type { HostFiles } from "./host-files.ts";
 
 export type Member = ClusterView["members"][number];
 
-/** A new connection between continents needs several round trips. */
+/** The response timeout. It allows for the several round trips of a new intercontinental connection. */
 const ANSWER_MS = 5_000;
 const CHANGE_MS = 45_000;
-/** This time covers several elections. */
+/** How long to search for a leader, which is enough for several elections. */
 const LEADER_MS = 20_000;
 export const PAUSE_MS = 250;
 
@@ -23,12 +23,15 @@ export function addressees(peers: Readonly<Record<string, string>>): readonly Ad
   return Object.entries(peers).map(([name, address]) => ({ name, address }));
 }
 
-/** The members' addresses for other hosts. A view comes from a service, so only names of replicas and URLs count. */
+/**
+ * Returns the members' peer addresses. The view comes from a service that root doesn't trust, so we drop
+ * invalid names and URLs.
+ */
 export function peersIn({ members }: ClusterView): Readonly<Record<string, string>> {
   const valid = members.filter(
     ({ node_id, address }) => NODE_ID.test(node_id) && URL.canParse(address ?? ""),
   );
-  // While a member is being replaced, the voter's address counts.
+  // Put voters last, so that their address wins while a replica is being replaced.
   const ordered = [...valid.filter((member) => !votes(member)), ...valid.filter(votes)];
   return Object.fromEntries(ordered.map(({ node_id, address }) => [node_id, new URL(address ?? "").origin]));
 }
@@ -54,7 +57,10 @@ export class HostLink {
     return answer.result;
   }
 
-  /** Wakes an idle cluster. Resolves when a majority has confirmed that this replica has all committed entries. */
+  /**
+   * Performs a linearizable read, which wakes an idle cluster and confirms with a quorum that this replica is
+   * up to date.
+   */
   async read(to: Addressee): Promise<void> {
     const query = { type: "circuit-keys", names: [] };
     const answer = await this.ask<{ type: "answer" }>(to, "/read", { query, consistency: "linearizable" });
@@ -72,7 +78,7 @@ export function ownHost({ settings, tls }: HostFiles): OwnHost {
   return { link: new HostLink({ ...settings, tls }), own };
 }
 
-/** Returns undefined if this machine's host does not answer, or is no member. */
+/** Returns the local host's view of the cluster, or undefined if it is unresponsive or isn't a member. */
 export async function ownView({ link, own }: OwnHost): Promise<ClusterView | undefined> {
   const view = await link.observe(own, "cluster").catch(() => undefined);
   return view?.members.length ? view : undefined;
@@ -83,7 +89,10 @@ interface Seen {
   readonly view: ClusterView;
 }
 
-/** Trusts only hosts with the expected founding_id, and learns further addresses from them. */
+/**
+ * A connection to the cluster as a whole. It trusts only hosts with the expected `founding_id`, and discovers
+ * other addresses from them.
+ */
 export class ClusterLink extends HostLink {
   readonly #founding_id: string;
   readonly #known = new Map<string, Addressee>();
@@ -128,17 +137,17 @@ export class ClusterLink extends HostLink {
     }
   }
 
-  /** The view of any member, which may be cut off. */
+  /** Returns any member's view, which may be stale if that member is partitioned. */
   async anyView(): Promise<ClusterView> {
     return (await this.#find(false)).view;
   }
 
-  /** The view of a leader that a majority has just confirmed. */
+  /** Returns the leader's view, after confirming its leadership with a quorum. */
   async leaderView(): Promise<ClusterView> {
     return (await this.#find(true)).view;
   }
 
-  /** Repeats the change until a leader has accepted or rejected it. Repeating a completed change is harmless. */
+  /** Retries a membership change until a leader accepts or rejects it. Changes are idempotent. */
   async change(change: Change): Promise<Changed | ChangeRefused> {
     for (const until = performance.now() + CHANGE_MS; ; await sleep(PAUSE_MS)) {
       const { at } = await this.#find(true);

@@ -1,4 +1,7 @@
-/** Keeps a host with old variables from joining. It would accept a token that was revoked in the hosts' files, or delete proofs too early. */
+/**
+ * Prevents a host from joining with outdated settings. It could otherwise accept a token that was revoked in
+ * the other hosts' files, or delete proofs too early.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterView } from "../../src/api/members.ts";
 import { sharedSettings } from "../../src/config/shared-settings.ts";
@@ -10,7 +13,10 @@ import { type HostLink, PAUSE_MS, votes } from "./cluster-link.ts";
 import type { Texts } from "./host-files.ts";
 import { NEW_TOKEN_MS } from "./session.ts";
 
-/** Other settings that differ lose no data and show none, and `troika cluster` names them. */
+/**
+ * The settings that must match. A difference in any other can't lose or expose data, and `troika cluster`
+ * reports it.
+ */
 const VITAL = [
   "RETENTION_MS",
   "INPUT_RETENTION",
@@ -23,7 +29,10 @@ const VITAL = [
 const OF_0_7_0 =
   "A host that runs version 0.7.0 can't do that: install this version there, and run `sudo troika hosts install --force`. If a host is missing, the cluster pauses during that restart. Then rerun the command.";
 
-/** A learner may be as outdated as the joining host, and a member with that host's name is about to be replaced. */
+/**
+ * Returns the voters that can vouch for a joining host's settings. Excludes learners, which may be just as
+ * outdated, and the replica that it is about to replace.
+ */
 export function votersBeside({ members }: ClusterView, replica: string): readonly string[] {
   return members
     .filter((member) => votes(member) && member.node_id !== replica)
@@ -31,9 +40,10 @@ export function votersBeside({ members }: ClusterView, replica: string): readonl
 }
 
 /**
- * Returns the reason for a refusal and what to do, or undefined if a witness has these variables, and no member has others.
- * @param witnesses names of members
- * @param remedy how to get the members' variables
+ * Compares `variables` with the members' settings. Returns undefined if at least one witness agrees and no
+ * member disagrees, and otherwise an error message with advice.
+ * @param witnesses The names of the members that may confirm the settings.
+ * @param remedy Advice on how to obtain the current settings.
  */
 export async function differenceFrom(
   link: HostLink,
@@ -46,10 +56,13 @@ export async function differenceFrom(
   const digest = digestOfTokens(configuration.tokens?.filter(({ name }) => !isInstallerToken(name)));
   const admins = configuration.tokens?.filter(({ name }) => isFirstAdmin(name)) ?? [];
   const own = sharedSettings(configuration);
-  /** Returns true if the member agrees, and undefined if that is unknown. */
+  /**
+   * Returns true if the member's settings match, an error message if they don't, or undefined if we can't
+   * tell.
+   */
   async function verdictOf(at: Addressee): Promise<true | string | undefined> {
     const report = await link.observe(at, "overview").catch(() => undefined);
-    // A member of 0.7.0 reports no settings.
+    // Release 0.7.0 doesn't report its settings.
     if (report?.settings === undefined) return undefined;
     const { settings, pending, shared_tokens_digest, installer_tokens } = report;
     if (shared_tokens_digest !== digest) return `${at.name} has different tokens. ${remedy}`;
@@ -59,7 +72,7 @@ export async function differenceFrom(
       !admins.every((one) => installer_tokens.includes(digestOfTokens([one])))
     )
       return `${at.name} does not have the same token admin. ${remedy} A copied file must come from ${at.name}.`;
-    // Such a member does not show the value that it is going to have.
+    // We can't compare invalid or pending settings, because the member doesn't report their future values.
     if (pending?.is_wrong) return `the settings of ${at.name} are invalid. Correct them first.`;
     const changed = VITAL.find((one) => pending?.changed.includes(one));
     if (changed !== undefined)
@@ -70,7 +83,7 @@ export async function differenceFrom(
   let verdicts: readonly (true | string | undefined)[] = [];
   for (const until = performance.now() + NEW_TOKEN_MS; ; await sleep(PAUSE_MS)) {
     const isLast = performance.now() > until;
-    // A member that falls silent has not withdrawn its objection.
+    // Keep a member's previous verdict if it stops responding, so that an outage can't hide a mismatch.
     verdicts = await Promise.all(members.map(async (at, nth) => (await verdictOf(at)) ?? verdicts[nth]));
     const difference = verdicts.find((verdict) => typeof verdict === "string");
     const isConfirmed = members.some(({ name }, nth) => verdicts[nth] === true && witnesses.includes(name));

@@ -1,9 +1,12 @@
-/** Keeps a join from replacing a member that still works, or one that its invitation did not mean. */
+/**
+ * Prevents a join from replacing a replica that is still working, or one that the invitation wasn't meant to
+ * replace.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
 import { type ClusterLink, type Member, PAUSE_MS } from "./cluster-link.ts";
 
-/** A member counts as gone when a leader that is awake has not heard from it for this time. */
+/** A replica is considered dead once an active leader hasn't heard from it for this long. */
 const SILENT_MS = 5_000;
 
 export class Eviction {
@@ -12,7 +15,7 @@ export class Eviction {
   readonly #replaces: readonly string[];
   #watchedSince: number | undefined;
 
-  /** @param replaces the incarnations that had this name when the invitation was written */
+  /** @param replaces The replica incarnations that had this name when the invitation was created. */
   constructor(link: ClusterLink, replica: string, replaces: readonly string[]) {
     this.#link = link;
     this.#replica = replica;
@@ -20,8 +23,9 @@ export class Eviction {
   }
 
   /**
-   * @param own the incarnation of the joining replica, if it has started
-   * @throws {Problem} unless the replicas that the join would replace are gone
+   * Checks that the replicas that this join would replace are dead.
+   * @param own The joining replica's incarnation, if it has started.
+   * @throws {Problem} If one still responds, or isn't covered by the invitation.
    */
   async check(own?: string): Promise<void> {
     const earlier = async () =>
@@ -50,7 +54,7 @@ export class Eviction {
     }
   }
 
-  /** The member may be cut off from the leader alone. */
+  /** Contacts the replica directly, in case it is partitioned only from the leader. */
   async #call(member: Member): Promise<void> {
     const at = { name: member.node_id, address: member.address ?? "" };
     const introduction = await this.#link.introduction(at).catch(() => undefined);

@@ -6,7 +6,10 @@ import { Problem } from "../../process/problem.ts";
 import { shellWord } from "../terminal/output.ts";
 import { credentialVariables } from "../tokens/credentials.ts";
 
-/** @throws {Problem} with the foreground equivalent of `pool --install`, unless this machine runs systemd */
+/**
+ * If this machine doesn't run systemd, throws a {@link Problem} with the command for running the pool in the
+ * foreground.
+ */
 export function requireSystemdForPool(directory: string, settings: Readonly<Record<string, string>>): void {
   if (existsSync("/run/systemd/system")) return;
   const credentials = credentialVariables(resolve(directory));

@@ -21,7 +21,7 @@ export type KeyPairNames = Readonly<Record<"key" | "certificate", string>>;
 export interface HostFiles {
   readonly settings: HostSettings;
   readonly variables: Texts;
-  /** The files of the folder `tls`, by their names. */
+  /** The contents of the files in `tls/`, keyed by file name. */
   readonly tls: Texts;
   readonly hasStore: boolean;
 }
@@ -34,7 +34,10 @@ export function textsIn(folder: string, names: readonly string[]): Texts {
   return Object.fromEntries(found.map((name) => [name, readText(join(folder, name))]));
 }
 
-/** Leaves out a file that a renewal has made unreadable, because only a restart needs it. `requireKeyPairs` reports it. */
+/**
+ * Reads the public certificate and key. Skips a file that a renewal has left unreadable, because only a
+ * restart needs it. `requireKeyPairs` reports that problem.
+ */
 export function readPublicPair(folder: string, names: KeyPairNames): Texts {
   const entries = (["key", "certificate"] as const).flatMap((part) => {
     try {
@@ -63,13 +66,19 @@ export function publicCertificate({ tls }: HostFiles): string | undefined {
   return tls["public.key"] === undefined ? undefined : tls["public.pem"];
 }
 
-/** An invited host must never bootstrap a cluster, even if all others have lost their storage too. */
+/**
+ * Writes the marker that stops an invited host from ever bootstrapping a cluster, even if all other hosts
+ * lose their storage too.
+ */
 export function forbidFounding(directory: string): Promise<void> {
   const content = "This host joined its cluster by invitation, so it never bootstraps a new one.\n";
   return asOwnerOf(directory, () => writePrivate(join(directory, "joined"), { [INVITED_MARKER]: content }));
 }
 
-/** Writes `host.json` last, so a directory that has it is complete. Such a directory keeps its variables and its store. */
+/**
+ * Writes a host's directory. `host.json` is written last to mark it as complete. If it is already complete,
+ * variables.json and the store are left unchanged.
+ */
 export function writeHost(
   directory: string,
   { settings, variables, tls, hasStore }: HostFiles,

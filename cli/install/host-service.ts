@@ -1,4 +1,4 @@
-/** Starts the service of a host, and waits for evidence that this release runs there. */
+/** Starts a host's systemd service, and waits until it is running this release. */
 
 import { constants, existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
 import { dirname } from "node:path";
@@ -41,21 +41,23 @@ async function requireAnswer(directory: string, host: HostFiles): Promise<void> 
   await asOwnerOf(directory, () =>
     askOwn({ directory, settings }, "/observe", { what: "leadership" }, ANSWER_MS),
   );
-  // A host of a larger cluster may be the first one, or not yet a member.
+  // Don't wait for readiness in a multi-host cluster. This host may be the first to start, or may not have
+  // joined yet.
   if (!isAlone(host)) return;
-  // The first server's host.json does not name the hosts that it has invited.
+  // Check the live membership too, because the first server's host.json doesn't list the hosts that it
+  // invited.
   if (((await ownView(ownHost(host)))?.voters ?? 1) > 1) return;
   const ready = await probe(`${url}/readyz`);
   if (ready.status === 200) return;
   const { code, detail } = JSON.parse(ready.body);
-  // Waiting doesn't bring a lost database back.
+  // Lost storage is permanent, so throw a Problem to stop the retries.
   throw code === "storage-lost" ? new Problem(sentence(String(detail))) : new Error(detail);
 }
 
 const isLink = (path: string): boolean =>
   lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
 
-/** @throws {Problem} if the host's directory is a symbolic link that the service couldn't follow */
+/** Throws a {@link Problem} if the host's directory is a symlink that the service couldn't follow. */
 export function requireUsableLink(root: string): void {
   const { host } = pathsIn(root);
   if (!isLink(host)) return;
@@ -76,7 +78,7 @@ export async function startService(machine: Machine): Promise<void> {
   const directory = pathsIn(machine.root).host;
   const host = await readHost(directory);
   const isLowPort = listeningAt(host.settings.public).port < FIRST_UNPRIVILEGED_PORT;
-  // The unit has no text from host.json, which the service can write.
+  // Don't put any text from host.json into the unit, because the service can modify that file.
   const unit = hostUnit(
     "host",
     {

@@ -36,7 +36,7 @@ async function createDirectories(machine: Machine, paths: Paths): Promise<void> 
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     chmodSync(folder, 0o700);
   }
-  // chown changes the directory itself last, so the service cannot enter it meanwhile.
+  // chown changes the top directory last, so the service can't enter it until the rest is done.
   if (statSync(paths.host).uid !== Number(await machine.run("id", "-u", HOST_USER)))
     await machine.run("chown", "-R", "-P", `${HOST_USER}:`, realPath(paths.host));
 }
@@ -60,9 +60,10 @@ function preparationOf({ paths, options, plan }: Installation): string {
 }
 
 /**
- * The steps with which every case begins. They fill root's directory, and leave a running host alone.
- * @param intent what the next run must know to complete this one
- * @param authority the CA of a restored cluster, which its clients already trust
+ * Returns the initial steps of every installation. They populate root's directory without affecting a running
+ * host.
+ * @param intent State to record, so that a later run can finish this one.
+ * @param authority The CA of a restored cluster, which its clients already trust.
  */
 export function prepareSteps(
   installation: Installation,
@@ -73,7 +74,8 @@ export function prepareSteps(
   const { source } = installation.plan;
   const replica = replicaOf(source);
   async function prepare(): Promise<void> {
-    // The record comes first. Without it, `inspect` would take the keys of an interrupted run for the operator's own.
+    // Write the record first. Without it, `inspect` would mistake an interrupted run's keys for ones that the
+    // operator created.
     await updateRecord(paths.hosts, { join: undefined, ...intent });
     if (source.type === "given") return;
     // `hosts init` must read an existing host's current tokens, and not an outdated copy in root's directory.
@@ -97,7 +99,7 @@ interface OwnToken {
 
 /** Returns the tokens that root and the backup job need. */
 function ownTokens({ paths, plan }: Installation, host: HostFiles): readonly OwnToken[] {
-  // A first token would lock out the clients of a host that has none.
+  // If the host runs without tokens, don't create one, which would lock out its clients.
   if (plan.source.type === "given" && readTokens(paths.variables, host.variables).length === 0) return [];
   function token(folder: string, stem: string, role: "operator" | "backup"): OwnToken {
     const name = isAlone(host) ? stem : tokenName(stem, host.settings.replica);
@@ -118,9 +120,9 @@ export async function confirmTokens(installation: Installation): Promise<void> {
 /** Writes the host's directory, and the credentials of root and the backup job. */
 async function placeHost(installation: Installation, host: HostFiles, is_joining: boolean): Promise<void> {
   const { paths, plan } = installation;
-  // After a power loss, there must be no host whose CA and record were never saved.
+  // Sync first, so that a power loss can't leave a host without its CA and installation record.
   await syncDisks(installation);
-  // The marker precedes host.json, so that an invited host can never start without it.
+  // Write the marker before host.json, so that an invited host can never start without it.
   if (is_joining) await forbidFounding(paths.host);
   await writeHost(paths.host, host);
   // Root's copy of the tokens is deleted only once the host has its own.
@@ -130,7 +132,7 @@ async function placeHost(installation: Installation, host: HostFiles, is_joining
     await writeAddress(folder, host);
   }
   await dropTokensOfOthers(paths.variables, host.settings.replica);
-  // Everything is on disk before the service starts to accept data.
+  // Make everything durable before the service starts accepting data.
   await syncDisks(installation);
 }
 
@@ -141,7 +143,8 @@ export function startStep(installation: Installation, { is_joining = false } = {
   const own = join(paths.hosts, replicaOf(source));
   async function start(): Promise<void> {
     await placeHost(installation, source.type === "given" ? source.host : await readHost(own), is_joining);
-    // A restored public certificate is handed to the host only once. A later run would overwrite a renewed one.
+    // Delete root's copy of a restored public certificate, or a later run would overwrite a renewed one with
+    // it.
     for (const name of ["public.pem", "public.key"]) rmSync(join(own, "tls", name), { force: true });
     await startService(machine);
     if (!is_joining) await confirmTokens(installation);
@@ -149,7 +152,10 @@ export function startStep(installation: Installation, { is_joining = false } = {
   return [`Install troika.service and start version ${VERSION}`, start];
 }
 
-/** A write by a client would make it impossible to finish the import. So the host listens on a random loopback port, even after a reboot. */
+/**
+ * Returns the step that imports a backup. A client's write would make the import impossible to finish, so the
+ * host listens on a random loopback port until then, even across reboots.
+ */
 export function importStep(installation: Installation, { record, server, rehearsal }: Restore): Step {
   const { machine, paths, options, plan } = installation;
   const own = join(paths.hosts, replicaOf(plan.source));

@@ -65,7 +65,10 @@ function installSteps(installation: Installation): readonly Step[] {
   return [...prepareSteps(installation), startStep(installation)];
 }
 
-/** The move leaves the host stopped, so it belongs directly before the start. */
+/**
+ * Returns the step that moves files to a bucket, if needed. It leaves the host stopped, so it must come right
+ * before the start step.
+ */
 function moveFilesSteps({ machine, plan: { bucket } }: Installation): readonly Step[] {
   if (bucket === undefined) return [];
   return [["Stop the server and move its files to the bucket", () => moveToBucket(machine, bucket)]];
@@ -75,7 +78,10 @@ function upgradeSteps(installation: Installation): readonly Step[] {
   return [...prepareSteps(installation), ...moveFilesSteps(installation), startStep(installation)];
 }
 
-/** The host starts twice: on a private port for the import, and then at its public address. */
+/**
+ * Returns the steps for a restore. The host starts twice: on a private port for the import, and then at its
+ * public address.
+ */
 function restoreSteps(installation: Installation, restore: Restore): readonly Step[] {
   const { record, old_cluster, rehearsal, server } = restore;
   return [
@@ -86,7 +92,7 @@ function restoreSteps(installation: Installation, restore: Restore): readonly St
   ];
 }
 
-/** The host starts before it joins, because the leader has to reach it. */
+/** Returns the steps for joining a cluster. The host starts first, because the leader has to reach it. */
 function joinSteps(installation: Installation, pending: PendingJoin, onJoined: OnJoined): readonly Step[] {
   const { machine, paths } = installation;
   const { source } = installation.plan;
@@ -104,7 +110,10 @@ function joinSteps(installation: Installation, pending: PendingJoin, onJoined: O
   ];
 }
 
-/** Importing the same backup again adds only the files that were missing the first time, so clients can stay connected. */
+/**
+ * Returns the step that reimports the same backup. That only adds files that were missing the first time, so
+ * clients can stay connected.
+ */
 function refillStep({ paths, options }: Installation, folder: string): Step {
   const failure = "The server is running, but some files may still be missing.";
   return [
@@ -128,7 +137,7 @@ function stepsOf(installation: Installation, chosen: Case, onJoined: OnJoined): 
   }
 }
 
-/** The steps with which every case ends. */
+/** Returns the final steps of every installation. */
 function finishSteps(installation: Installation): readonly Step[] {
   const { machine, options } = installation;
   const { backup, source } = installation.plan;
@@ -139,7 +148,7 @@ function finishSteps(installation: Installation): readonly Step[] {
     if (options.backupTo !== undefined) steps.push(["Make a backup", () => backUpNow(machine, backup)]);
   }
   steps.push(["Flush the changes to disk", () => syncDisks(installation)]);
-  // Only the cleanup of old versions follows this, because the same command needs the invitation after any earlier failure.
+  // Delete the invitation as late as possible, because a rerun needs it if an earlier step fails.
   if (source.type === "invited")
     steps.push([`Delete the invitation in ${source.folder}`, () => removeInvitation(source.folder)]);
   return steps;
@@ -162,7 +171,7 @@ export async function installHost(machine: Machine, options: InstallOptions): Pr
       await printNextSteps(installation.paths, plan, joined);
     }
   } finally {
-    // The run that completes a failed one may no longer know that it follows a restore.
+    // Print the warnings even on failure, because the rerun may no longer know that it follows a restore.
     for (const warning of plan.warnings) warn(warning);
   }
   if (plan.backup !== undefined || plan.isRehearsal || hasClusterJob(machine)) return;

@@ -14,13 +14,16 @@ type State =
   | { readonly type: "empty" }
   /** The host was created or copied here, by the installer or by hand. */
   | { readonly type: "installed"; readonly host: HostFiles }
-  /** The host admits no clients, because the import of a backup is not complete. */
+  /** A backup is still being imported, so the host isn't accepting clients. */
   | { readonly type: "restoring"; readonly host: HostFiles; readonly restore: RestoreRecord }
   | { readonly type: "restored"; readonly host: HostFiles; readonly restore: RestoreRecord };
 
 export type Found = State & { readonly paths: Paths; readonly record: InstallRecord | undefined };
 
-/** @throws {Problem} if the machine has only a part of a host, over which no new cluster may be created */
+/**
+ * Returns the machine's installation state.
+ * @throws {Problem} If it has an incomplete host, which a new cluster must not overwrite.
+ */
 export async function inspect(paths: Paths): Promise<Found> {
   for (const path of [paths.authority, paths.admin, paths.job]) requireProtected(path);
   const record = readRecord(paths.hosts);
@@ -30,7 +33,8 @@ export async function inspect(paths: Paths): Promise<Found> {
     if (restore === undefined) return { type: "installed", paths, record, host };
     return { type: restore.is_imported ? "restored" : "restoring", paths, record, host, restore };
   }
-  // The leftovers of an interrupted run were never in use. Without a record, however, the operator put these files here.
+  // An interrupted run's leftovers were never used, so they are safe to overwrite. If there is no record,
+  // though, the files are the operator's.
   const isByHand = record === undefined;
   if (record?.host !== undefined || (isByHand && existsSync(join(paths.authority, "cluster.key"))))
     throw new Problem(
@@ -59,7 +63,8 @@ export function anotherHost({ paths, record, host }: Installed, folder: string):
 
 /** Returns the name of this host in root's directory, or undefined if the operator keeps the CA elsewhere. */
 export async function replicaWithAuthority({ paths, record, host }: Installed): Promise<string | undefined> {
-  // The name comes from root's folder, because the service could put a path into its host.json.
+  // Accept only a name that exists in root's directory, because the service could put a path into its
+  // host.json.
   const replica = record && readdirSync(paths.hosts).find((name) => name === host.settings.replica);
   if (replica === undefined || !existsSync(join(paths.hosts, replica, "host.json"))) return undefined;
   const kept = await readHost(join(paths.hosts, replica));
@@ -67,7 +72,8 @@ export async function replicaWithAuthority({ paths, record, host }: Installed): 
   const isOwn =
     record?.host?.replica === replica ? identity(kept) === identity(host) : isSameHost(kept, host);
   if (!isOwn) return undefined;
-  // `hosts init` would create what is missing, and so lock out all clients, pools or other hosts.
+  // Fail if any are missing. `hosts init` would generate new ones, locking out all clients, pools or other
+  // hosts.
   const needed = [...("ca.pem" in host.tls ? ["ca.pem", "ca.key"] : []), "cluster.key"];
   const missing = needed.filter((name) => !existsSync(join(paths.authority, name)));
   if (missing.length === 0) return replica;

@@ -1,4 +1,7 @@
-/** The folder that `hosts invite` writes, and `hosts install` reads on the new machine. It has all keys of the cluster. */
+/**
+ * Reads and writes invitations. `hosts invite` creates one, and `hosts install` uses it on the new machine.
+ * It contains all of the cluster's keys.
+ */
 import { existsSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as z from "zod";
@@ -20,14 +23,17 @@ const invitation = z.object({
   cluster_id: z.string(),
   ...pendingJoin.shape,
   replica: name,
-  /** The members at the time of the invitation, and the invited host. */
+  /** The addresses of the invited host and of the members at the time of the invitation. */
   peers: z.record(name, z.url({ protocol: /^https$/ })),
   public_names: z.array(z.string()).readonly(),
   public_port: z.int(),
   variables: z.record(z.string(), z.string()),
   authority: z.record(z.enum(["ca.pem", "ca.key", "cluster.key"]), z.string()),
   old_cluster: oldCluster.optional(),
-  /** The machine and the folder of the first copy. */
+  /**
+   * The machine and directory where the invitation was created, so that we can remind the operator to delete
+   * it.
+   */
   written_to: z.string(),
 });
 
@@ -41,12 +47,12 @@ function parsed(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // The parser's message could quote a key.
+    // Discard the parse error, which could quote a key.
     return undefined;
   }
 }
 
-/** Returns undefined if the folder has no invitation. */
+/** Reads the invitation in a directory, or returns undefined if there is none. */
 export function readInvitation(folder: string): Promise<Invitation | undefined> {
   const path = join(folder, FILE);
   return asOwnerOf(path, () => {
@@ -59,14 +65,15 @@ export function readInvitation(folder: string): Promise<Invitation | undefined> 
   });
 }
 
-/** Deletes only what `hosts invite` has written. */
+/** Deletes an invitation, leaving any files that `hosts invite` didn't write. */
 export function removeInvitation(folder: string): Promise<void> {
   return asOwnerOf(folder, () => {
     try {
       for (const file of [FILE, GITIGNORE]) rmSync(join(folder, file), { force: true });
       rmdirSync(folder);
     } catch (error) {
-      // The folder may have other files, or be the working directory.
+      // Warn only if the invitation itself remains. The directory may contain other files, or be the working
+      // directory.
       if (existsSync(join(folder, FILE)))
         warn(`${describeError(error)}. Delete ${folder} yourself, because it contains the cluster's keys`);
     }

@@ -1,4 +1,4 @@
-/** `hosts invite`: writes the folder with which another machine joins this host's cluster. */
+/** `hosts invite`: creates an invitation that lets another machine join this host's cluster. */
 import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
 import { once } from "node:events";
@@ -33,7 +33,7 @@ import { oldClusterIn } from "./old-cluster.ts";
 export interface InviteOptions {
   readonly invited: Addressee;
   readonly out: string;
-  /** A single server's own address for other hosts. */
+  /** The peer address to give this server, if it is still the only host. */
   readonly address?: string | undefined;
 }
 
@@ -42,7 +42,10 @@ const BUCKET_STEP =
 
 const isLocal = (url: string): boolean => isLoopback(new URL(url).hostname);
 
-/** Returns `own` with the address from which this machine reaches `other`. No packet is sent. */
+/**
+ * Returns `own` with its hostname replaced by our source address on the route to `other`. Connecting a UDP
+ * socket finds it without sending a packet.
+ */
 async function addressTowards(other: string, own: string): Promise<string> {
   try {
     const { address, family } = await lookup(bareHost(new URL(other)));
@@ -60,7 +63,7 @@ async function addressTowards(other: string, own: string): Promise<string> {
   }
 }
 
-/** Returns this host's files, and the name under which root's folder has its settings. */
+/** Checks that this host can create invitations, and returns its files and its name in root's directory. */
 async function requireInviter(paths: Paths): Promise<readonly [HostFiles, string]> {
   const found = await inspect(paths);
   if (found.type === "empty" || found.type === "restoring")
@@ -75,7 +78,7 @@ async function requireInviter(paths: Paths): Promise<readonly [HostFiles, string
 
 async function clusterOf(host: HostFiles) {
   const { link, own } = ownHost(host);
-  // The read brings this replica up to date, if the cluster has a majority.
+  // A linearizable read brings this replica up to date, provided that the cluster has a quorum.
   await link.read(own).catch(() => {});
   const view = await ownView({ link, own });
   const founding = view && (await link.introduction(own)).founding;
@@ -163,7 +166,8 @@ export async function inviteHost(machine: Machine, { invited, out, address }: In
     replaces: replaces.map(({ incarnation }) => incarnation),
     replica: invited.name,
     peers,
-    // A host's own IP address is lost with that host. A name can be pointed to another one.
+    // Leave out the hosts' own IP addresses. Unlike a DNS name, an IP address can't be pointed to another
+    // host.
     public_names: (settings.public_names ?? []).filter(
       (name) => isIP(name) === 0 || !hostnames.includes(name),
     ),

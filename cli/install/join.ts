@@ -15,9 +15,15 @@ import { readHost } from "./host-files.ts";
 import { HOST_UNIT } from "./host-service.ts";
 import type { Machine } from "./machine.ts";
 
-/** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
+/**
+ * How long to wait for a learner to catch up, which can mean downloading gigabytes. After that, the operator
+ * should investigate and rerun the command.
+ */
 const CATCH_UP_MS = 10 * 60_000;
-/** A repeated join keeps the variables of the first attempt. */
+/**
+ * Advice for mismatched settings. They must be copied by hand, because a rerun keeps those of the first
+ * attempt.
+ */
 const REMEDY =
   "Copy /var/lib/troika/variables.json from another host to this one, and rerun the command. If `troika cluster` reports that the hosts' settings differ, fix that first.";
 
@@ -27,7 +33,7 @@ export interface Joined {
   readonly has_replaced: boolean;
 }
 
-/** Repeats `attempt` for as long as it returns why it has not succeeded. */
+/** Retries `attempt` until it returns undefined. A string result is shown as the reason for waiting. */
 function untilDone(name: string, attempt: () => Promise<string | undefined>): Promise<void> {
   return withProgress(`Waiting for ${name}`, async (report) => {
     for (const until = performance.now() + CATCH_UP_MS; ; await sleep(PAUSE_MS)) {
@@ -40,7 +46,10 @@ function untilDone(name: string, attempt: () => Promise<string | undefined>): Pr
   });
 }
 
-/** Returns the reason if a learner is behind. */
+/**
+ * Applies a membership change. Returns a message if the learner is still catching up, and throws for other
+ * rejections.
+ */
 async function make(link: ClusterLink, change: Change, own: Addressee): Promise<string | undefined> {
   const answer = await link.change(change);
   if (answer.type !== "change-refused") return undefined;
@@ -74,7 +83,10 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
   const ownIn = ({ members }: ClusterView) =>
     members.find((member) => member.node_id === node_id && member.incarnation === incarnation);
 
-  /** This host is asked too, because it may run with other values than its file has. */
+  /**
+   * Compares this host's settings file with every running host. That includes this one, whose running values
+   * may differ from its file.
+   */
   async function difference(view: ClusterView, witnesses: readonly string[]): Promise<string | undefined> {
     const hosts = addressees({ ...peersIn(view), [node_id]: own.address });
     return differenceFrom(link, hosts, witnesses, (await readHost(directory)).variables, REMEDY);
@@ -85,7 +97,10 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
     if (reason !== undefined) throw new OtherVariables(`${node_id} has not joined, because ${reason}`);
   }
 
-  /** Returns why the host has to wait. */
+  /**
+   * Tries to promote this host. Returns the reason to keep waiting, or undefined if there is nothing left to
+   * do.
+   */
   async function promote(view: ClusterView): Promise<string | undefined> {
     const member = ownIn(view);
     if (member === undefined)
@@ -96,7 +111,7 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
     if (view.voters === 1 && partner === undefined) return undefined;
     await eviction.check(incarnation);
     await requireCurrentVariables(view);
-    // A leader of 0.7.0 promotes only the partner, and the next round this host.
+    // A leader running 0.7.0 promotes only the partner. The next attempt then promotes this host.
     const change: Change = {
       change: "promote",
       ...(partner ? { node_id: partner, with: node_id } : { node_id }),
@@ -125,7 +140,8 @@ export async function joinCluster(machine: Machine, { founding_id, replaces }: P
       return promote(view);
     });
   } catch (error) {
-    // Such a host would keep accepting tokens that the other hosts have revoked, or revoke later.
+    // Stop a host that isn't a member, or is a learner with outdated settings. It would keep accepting tokens
+    // that the other hosts revoke.
     const member = ownIn(await link.leaderView());
     if (member === undefined || (error instanceof OtherVariables && !votes(member))) {
       await machine.run("systemctl", "disable", "--now", HOST_UNIT);

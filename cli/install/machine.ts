@@ -1,4 +1,4 @@
-/** What the installers of a host and of a pool need from the operating system. */
+/** Operating system helpers for the host and pool installers. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
@@ -16,17 +16,20 @@ import { deleteOldVersions } from "./old-versions.ts";
 export interface Machine {
   /** The root of the file system. */
   readonly root: string;
-  /** The Node that services run. If it does not exist or is outdated, `provideNode` puts it there. */
+  /**
+   * The path of the Node binary that services run. `provideNode` copies it there if it is missing or
+   * outdated.
+   */
   readonly node: string;
   /** Runs one of the system's programs, and returns its output. @throws {Problem} if it fails */
   readonly run: (program: string, ...args: readonly string[]) => Promise<string>;
 }
 
-/** Each step can be repeated, so that the next run completes an interrupted one. */
+/** An installation step. Steps must be idempotent, so that a rerun can finish an interrupted installation. */
 export type Step = readonly [description: string, perform: () => unknown];
 
 const SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
-/** The units hide these folders from a service. */
+/** The directories that our systemd units hide from services. */
 const HIDDEN = /^\/(home|root|run\/user|tmp|var\/tmp)$/;
 const FETCHED_NODE = /\/node_modules\/node-linux-\w+\/bin\/node$/;
 
@@ -47,7 +50,10 @@ async function run(program: string, ...args: readonly string[]): Promise<string>
   return output.trim();
 }
 
-/** Runs a command of this installation, without the caller's variables, which could name another cluster. Returns whether it has succeeded. */
+/**
+ * Runs a `troika` subcommand, and returns whether it succeeded. It doesn't inherit our environment, which
+ * could point to a different cluster.
+ */
 export async function runTroika(
   args: readonly string[],
   env: Readonly<Record<string, string>>,
@@ -59,14 +65,14 @@ export async function runTroika(
   return (await once(child, "exit"))[0] === 0;
 }
 
-/** Returns the first folder or file on the way to `path` that a service cannot use. */
+/** Returns the first component of `path` that a service can't access, if any. */
 export function closedOnWayTo(path: string, needed = 0o005): string | undefined {
   return [...entriesTo(path)].find(
     (entry) => HIDDEN.test(entry.path) || (entry.stats.mode & needed) !== needed,
   )?.path;
 }
 
-/** Returns a path that still leads to Node after its upgrades. A folder that is named after a version or revision disappears then. */
+/** Returns a path to Node that survives upgrades, unlike one that contains a version or snap revision. */
 export function lastingNode(execPath: string): string {
   const ofSnap = /^(.*\/snap\/[^/]+)\/x?\d+\/(.+)/.exec(execPath);
   const links = [
@@ -75,7 +81,8 @@ export function lastingNode(execPath: string): string {
     ...(ofSnap ? [join(ofSnap[1] ?? "", "current", ofSnap[2] ?? "")] : []),
   ];
   const link = links.find((path) => existsSync(path) && realpathSync(path) === execPath);
-  // A distribution's own program, such as node-24, may need libraries that are upgraded with it.
+  // Don't copy a distribution's binary, such as node-24. It may depend on libraries that are upgraded along
+  // with it.
   return link ?? (dirname(execPath) === "/usr/bin" ? execPath : PATHS.node);
 }
 
@@ -86,7 +93,10 @@ export interface Facts {
   readonly installation: string;
 }
 
-/** Returns the Node for the services. @throws {Problem} that says what to do if none can be installed here */
+/**
+ * Checks that services can be installed on this machine, and returns the Node path that they should use.
+ * @throws {Problem} With instructions, if they can't be installed.
+ */
 export function requireInstallable({ uid, hasSystemd, execPath, installation }: Facts): string {
   if (!hasSystemd)
     throw new Problem(
@@ -119,12 +129,15 @@ export function thisMachine(): Machine {
     execPath: process.execPath,
     installation: INSTALLATION,
   });
-  // Services must be able to enter the new folders, whatever root's own mask is.
+  // Override root's umask, so that services can enter the directories that we create.
   process.umask(0o022);
   return { root: "/", node, run };
 }
 
-/** Copies a Node that has no lasting path, or lies in npm's cache of root. A service may have no registry from which to fetch its own. */
+/**
+ * Returns a step that copies Node if it has no stable path or is in root's npm cache. A service may not be
+ * able to download its own from a registry.
+ */
 function provideNode({ node }: Machine): readonly Step[] {
   if (node !== PATHS.node) return [];
   async function copy(): Promise<void> {
@@ -161,7 +174,10 @@ export async function ensureUser({ run }: Machine, name: string): Promise<void> 
   await run("id", name).catch(() => run("useradd", ...options, name));
 }
 
-/** Where sudo's PATH omits /usr/local/bin, as on RHEL, npm's older installer would silently undo the upgrade. */
+/**
+ * Warns about a leftover npm installation. If sudo's PATH omits /usr/local/bin, as on RHEL, running that
+ * older installer would silently undo the upgrade.
+ */
 function warnOfNpmCommands(): void {
   const names = ["troika", "troika-pool"].filter(
     (name) => existsSync(`/usr/bin/${name}`) && realpathSync(`/usr/bin/${name}`).includes("/node_modules/"),
@@ -172,7 +188,7 @@ function warnOfNpmCommands(): void {
     );
 }
 
-/** Adds the step with which every installer of a release archive ends. */
+/** Appends a step that deletes old versions, if we are running from a release archive. */
 export function withCleanup({ root, run }: Machine, steps: readonly Step[]): readonly Step[] {
   async function cleanUp(): Promise<void> {
     // tar doesn't sync. After a power loss, the units must find this version intact.

@@ -1,4 +1,7 @@
-/** Finds the disk of a backup. Without its disk, the folder is one of the system's disk, which is lost with the server. */
+/**
+ * Checks that a backup's disk is mounted. Otherwise the backup would be written to the system disk, and be
+ * lost with the server.
+ */
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -6,11 +9,11 @@ import { Problem } from "../../process/problem.ts";
 const covers = (folder: string, path: string): boolean => `${path}/`.startsWith(join(folder, "/"));
 
 export function realPath(path: string): string {
-  // The last dot makes an automounter mount the folder.
+  // The trailing "/." triggers the automounter, if there is one.
   return existsSync(`${path}/.`) ? realpathSync(path) : join(realPath(dirname(path)), basename(path));
 }
 
-/** Returns the innermost mount point of `path` in a file with the format of fstab. */
+/** Returns the innermost mount point that contains `path`, according to a table in fstab format. */
 function mountPointIn(table: string, path: string): string {
   const text = existsSync(table) ? readFileSync(table, "utf8") : "";
   return Array.from(
@@ -24,7 +27,10 @@ export function mountOf(root: string, path: string): string {
   return mountPointIn(join(root, "proc/self/mounts"), realPath(path));
 }
 
-/** Returns the mount point of `folder`. @throws {Problem} if the folder is meant to be on a disk that is absent */
+/**
+ * Returns the mount point of `folder`.
+ * @throws {Problem} If the directory belongs on a disk that isn't mounted.
+ */
 export function requireMounted(root: string, folder: string): string {
   const mount = mountOf(root, folder);
   const usual = ["mnt", "media"].map((name) => join(root, name)).filter((place) => covers(place, folder));

@@ -1,4 +1,4 @@
-/** What `hosts install` says when it has succeeded. */
+/** Prints the summary and next steps after a successful `hosts install`. */
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -32,7 +32,8 @@ function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_r
   print(
     `Tokens that existed only on the previous ${settings.replica} are no longer valid. If other hosts have copies of them, or someone else may have its disk, see docs/hosts.md#a-lost-or-stolen-disk.`,
   );
-  // Only the first host's disk has the secret. The others may accept it even if the invitation left it out.
+  // Only the first host stores the secret of `admin`. The others may accept that token even if the invitation
+  // left it out.
   if (settings.replica !== FIRST_REPLICA) return;
   const shared = readTokens("variables.json", variables)
     .map((entry) => entry.name)
@@ -45,7 +46,10 @@ function printJoined({ settings, variables }: HostFiles, { view, is_voter, has_r
   }
 }
 
-/** Clients that keep an old address would switch to the old cluster as soon as two of its hosts boot. */
+/**
+ * Tells the operator to update addresses after a restore. Clients that kept an old one could switch to the
+ * old cluster as soon as two of its hosts booted.
+ */
 function printRestored({ settings }: HostFiles, old_urls: readonly string[]): void {
   const urls = advertisedUrls(settings);
   print("Give all pools and clients this setting, and remove every other address:");
@@ -55,7 +59,7 @@ function printRestored({ settings }: HostFiles, old_urls: readonly string[]): vo
       ? `Pools and clients will resume once ${urls[0]} points to this server.`
       : "Point all of these names to this server. Otherwise clients can fail over to an old host.",
   );
-  // The restore may run on a surviving host.
+  // Exclude this machine's addresses, since the restore may be running on a surviving host.
   const own = Object.values(networkInterfaces()).flatMap((all = []) =>
     all.map(({ address }) => urlHost(address)),
   );
@@ -79,7 +83,10 @@ async function ownUrls(host: HostFiles, isAlone: boolean): Promise<readonly stri
   return [...new Set([...named.filter((_, at) => own && isDeepStrictEqual(others[at], own)), direct])];
 }
 
-/** @param urls The addresses at which clients are expected to reach this host. */
+/**
+ * Warns if the public certificate is incomplete, isn't currently valid, or doesn't cover the client addresses
+ * in `urls`.
+ */
 function warnOfCertificate({ tls }: HostFiles, urls: readonly string[]): void {
   const certificate = tls["public.pem"];
   if (certificate === undefined) {

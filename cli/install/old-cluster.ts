@@ -1,6 +1,9 @@
 /**
- * Finds hosts of the cluster that a restore has replaced. Two of them can form that cluster again, and accept tasks that nobody proves.
- * They are recognized by the founding in `/health`, which needs no token. Certificates can't tell, because both clusters have the same CA.
+ * Finds running hosts of the cluster that a restore replaced. Two of them can form a quorum again, and accept
+ * tasks that will never be proved.
+ *
+ * We identify them by the `founding_id` in `/health`, which needs no token. Certificates wouldn't work,
+ * because both clusters use the same CA.
  */
 import { Problem } from "../../process/problem.ts";
 import { localUrl } from "../host-settings/public-names.ts";
@@ -10,7 +13,7 @@ import { asOwnerOf } from "../system/ownership.ts";
 import { installationOf } from "../system/paths.ts";
 import { identityAt } from "./probe.ts";
 
-/** Returns undefined unless the cluster of this machine's host has replaced another one. A rehearsal replaces nothing. */
+/** Returns the cluster that this one replaced in a restore, if any. Rehearsals don't replace anything. */
 export function oldClusterIn(hosts: string): OldCluster | undefined {
   const { old_cluster, restore, rehearsal } = readRecord(hosts) ?? {};
   if (rehearsal !== undefined) return undefined;
@@ -19,8 +22,9 @@ export function oldClusterIn(hosts: string): OldCluster | undefined {
 }
 
 /**
- * Returns the addresses at which the old cluster is serving.
- * @param token_file of the command. Only root's token on an installed host shows that the command is about this machine's cluster
+ * Returns the addresses at which the old cluster is still serving.
+ * @param token_file The command's token file. We check only if it is root's token on an installed host, since
+ *   otherwise the command may target a different cluster.
  */
 export async function servingOldHosts(token_file: string | undefined): Promise<readonly string[]> {
   const paths = installationOf(token_file);

@@ -17,12 +17,18 @@ const UNIT_DIRECTORIES = [
   "lib/systemd/system",
 ];
 const UNPACKING_MS_MAX = 3_600_000;
-/** A larger file is neither a launcher nor a unit. */
+/** The size limit for files that we search. Launchers and units are smaller than this. */
 const TEXT_BYTES_MAX = 64 * 1024;
-/** Files and processes can disappear during the search, and a link may lead nowhere. */
+/**
+ * Errors that are safe to ignore, because files and processes can disappear during the search and symlinks
+ * may dangle.
+ */
 const ABSENT = ["ENOENT", "ESRCH", "ENOTDIR", "ELOOP", "EINVAL"];
 
-/** Any other error stops the deletion, because the unread file might have mentioned a version. */
+/**
+ * Runs `read`, and returns undefined if the file is gone. Other errors abort the cleanup, because the unread
+ * file might refer to a version.
+ */
 function unlessAbsent<Value>(read: () => Value): Value | undefined {
   try {
     return read();
@@ -52,12 +58,16 @@ function* textsOfProcesses(root: string): Generator<string | undefined> {
     try {
       yield readlinkSync(join(proc, pid, "exe"));
     } catch {
-      // In a container, even root may not read this link of another user. Troika's own processes are found by their arguments.
+      // In a container, even root may be unable to read another user's exe link. We still find Troika's
+      // processes by their arguments.
     }
   }
 }
 
-/** An archive ends with package.json and the launchers, so nothing mentions its directory while tar is still writing it. */
+/**
+ * Checks whether tar may still be extracting this version. It would look unused, because package.json and the
+ * launchers come last in the archive.
+ */
 function isBeingUnpacked(path: string): boolean {
   return !existsSync(join(path, "package.json")) && statSync(path).ctimeMs > Date.now() - UNPACKING_MS_MAX;
 }
@@ -81,7 +91,7 @@ function unusedVersions(root: string, installation: string): readonly string[] {
   return others.filter((name) => !texts.some((text) => text?.includes(name))).map((name) => join(lib, name));
 }
 
-/** The installation has succeeded by now, so a failure is only a warning. */
+/** Runs `action`, and turns a failure into a warning, because the installation has already succeeded. */
 function orWarn<Value>(action: () => Value): Value | undefined {
   try {
     return action();

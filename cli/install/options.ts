@@ -1,4 +1,4 @@
-/** What the operator asks of `hosts install`. */
+/** The command-line options of `hosts install`. */
 
 export interface InstallOptions {
   /** An invitation, or a host's directory from `hosts init`. */
@@ -13,6 +13,8 @@ export interface InstallOptions {
   readonly acceptLoss?: boolean;
   readonly force?: boolean;
   readonly dryRun?: boolean;
-  /** A new address of this host for other hosts. It is no flag: `hosts invite` gives it to a single server. */
+  /**
+   * A new peer address for this host. There is no flag for it; `hosts invite` sets it for a single server.
+   */
   readonly peerAddress?: string;
 }

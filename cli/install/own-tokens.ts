@@ -21,7 +21,10 @@ import {
 } from "../tokens/secrets-file.ts";
 import { type HostFiles, textsIn } from "./host-files.ts";
 
-/** Each of several hosts has its own tokens, which stop working when it is replaced. Their names tell them apart in logs and lists. */
+/**
+ * Returns the name of a host-specific token. In a multi-host cluster, each host has its own tokens, which
+ * stop working when it is replaced. The suffix distinguishes them in logs and listings.
+ */
 export const tokenName = (stem: string, replica: string): string => `${stem}-${replica}`;
 
 const TOKEN_CHECK_MS = 30_000;
@@ -29,7 +32,8 @@ const RETRY_MS = 250;
 
 /**
  * Waits until the running host accepts the token in `folder`.
- * @param create Writes a new token. The cluster can revoke a token that the host's settings still list.
+ * @param create Called to replace a rejected token. The cluster may have revoked it even though the host's
+ *   settings still list it.
  */
 export async function confirmToken(folder: string, create: () => Promise<void>): Promise<void> {
   trustAuthority(readCredentials(folder));
@@ -72,7 +76,10 @@ export async function ensureToken(file: string, folder: string, stem: string, ro
   if (token !== undefined) await writePrivate(folder, { token });
 }
 
-/** A file that was copied from another host has that host's own tokens, which would then outlive it. */
+/**
+ * Removes other hosts' tokens from a settings file that was copied from one of them. They would otherwise
+ * keep working after that host is replaced.
+ */
 export function dropTokensOfOthers(file: string, replica: string): Promise<void> {
   async function drop(): Promise<void> {
     const entries = readTokens(file);
@@ -82,7 +89,10 @@ export function dropTokensOfOthers(file: string, replica: string): Promise<void>
   return withTokensLocked(file, () => asOwnerOf(file, drop));
 }
 
-/** Completes the credentials in `folder`. A host's own token works only there, so they never use a public name. */
+/**
+ * Adds the host's local URL and CA to the credentials in `folder`. We avoid public names, because a host's
+ * own token works only on that host.
+ */
 export function writeAddress(folder: string, host: HostFiles): Promise<void> {
   const url = localUrl(host.settings);
   const authority = host.tls["ca.pem"];

@@ -40,7 +40,10 @@ async function planNewPlace(
   return { folder, mount };
 }
 
-/** A host without tokens admits everyone, and the job's token would end that. */
+/**
+ * Rejects a backup job on a host without tokens. Creating the job's token would turn on authentication and
+ * lock out existing clients.
+ */
 function requireTokens(found: Found, source: Source): void {
   if (source.type !== "given") return;
   const { variables } = (found.type === "empty" ? source : found).host;
@@ -51,8 +54,8 @@ function requireTokens(found: Found, source: Source): void {
 }
 
 /**
- * Returns undefined if the host has no backup job and none is requested.
- * @param given the directory of `--backup-to`. Without it, an existing job keeps its directory
+ * Returns the backup destination, or undefined if the host has no backup job and none was requested.
+ * @param given The `--backup-to` directory. If omitted, an existing job keeps its directory.
  */
 export async function planBackup(
   root: string,

@@ -15,11 +15,14 @@ import type { InstallOptions } from "./options.ts";
 export interface Invited {
   readonly type: "invited";
   readonly folder: string;
-  /** Its peers have been updated from the running cluster. */
+  /** The invitation, with `peers` refreshed from the running cluster. */
   readonly invitation: Invitation;
 }
 
-/** @param is_installed whether this machine's host may be using the ports */
+/**
+ * Checks that this machine has the invitation's address, and that the ports are free.
+ * @param is_installed Whether a host is already installed here, and may be using the ports itself.
+ */
 async function requireListenable(
   { peers, replica, public_port }: Invitation,
   is_installed: boolean,
@@ -36,7 +39,10 @@ async function requireListenable(
   }
 }
 
-/** The invitation's keys replace those of an installed host. So that host must have them already, or must belong to no other cluster. */
+/**
+ * Checks that the invitation's keys can safely replace the installed host's. The host must either have them
+ * already, or not belong to a different cluster.
+ */
 async function requireSameHost(
   found: Installed,
   { cluster_id, replica, authority, founding_id }: Invitation,
@@ -76,7 +82,8 @@ export async function planInvited(
   const tls = { "ca.pem": authority["ca.pem"], "host.key": key, "host.pem": certificate };
   const caller = { replica, keys: keysOf(authority["cluster.key"], replica), tls };
   const link = new ClusterLink(caller, founding_id, written.peers);
-  // An installed host that needs new keys may be the reason why the cluster has no leader.
+  // Don't require a leader if a host is already installed. Its outdated keys may be the reason that the
+  // cluster has none.
   const view = await (found.type === "empty" ? link.leaderView() : link.anyView());
   const invitation = {
     ...written,

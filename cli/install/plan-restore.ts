@@ -21,7 +21,11 @@ export interface Restore {
   readonly rehearsal?: InstallRecord["rehearsal"];
 }
 
-/** @param begun the export that this machine has begun to import. A later backup may have made it a generation. */
+/**
+ * Reads the metadata of the backup to restore.
+ * @param begun The ID of an export that we have started importing. A later backup may have moved it to
+ *   `generations/`.
+ */
 async function readRestore(given: string, begun?: string): Promise<Restore> {
   const named = realPath(resolve(given));
   const folder = (begun && (await backupWith(named, begun))) || named;
@@ -35,7 +39,7 @@ async function readRestore(given: string, begun?: string): Promise<Restore> {
   return { record: { folder, export_id, old_urls: server.urls, is_imported: false }, server, old_cluster };
 }
 
-/** A machine with a host accepts only the backup from which that host comes. */
+/** Rejects a restore over an existing host, unless the host was restored from this same backup. */
 function requireOwnBackup(found: Installed, { record }: Restore): void {
   if (found.type !== "installed" && found.restore.export_id === record.export_id) return;
   throw new Problem(
@@ -53,7 +57,7 @@ async function requireImportable(paths: Paths, { server }: Restore, usesOldBucke
   if (server.variables.S3_URL && usesOldBucket) await requireOldServerGone(server.urls, "bucket");
 }
 
-/** Returns undefined if nothing is left to import. */
+/** Returns the restore to start or resume, or undefined if there is nothing to import. */
 export async function planRestore(found: Found, options: InstallOptions): Promise<Restore | undefined> {
   const { restore: given, reuseBucket = false } = options;
   switch (found.type) {
@@ -80,7 +84,10 @@ export async function planRestore(found: Found, options: InstallOptions): Promis
   }
 }
 
-/** Returns the backup whose files a repeated restore adds. The server's own backups may have replaced it by now. */
+/**
+ * Returns the backup from which a repeated `--restore` should add missing files, unless the server's own
+ * backups have since replaced it.
+ */
 export async function planRefill(
   found: Found,
   { restore: given }: InstallOptions,
@@ -93,7 +100,7 @@ export async function planRefill(
   return restore.record.folder;
 }
 
-/** The import checks the same, but only when the server has been created. */
+/** Verifies the backup up front. The import does so too, but only after the server has been created. */
 export function requireWholeBackup(folder: string, { acceptLoss }: InstallOptions): Promise<void> {
   return withExport(join(folder, EXPORT), async (backup) => {
     if (!acceptLoss) requireWhole(folder, backup, await checkFiles(folder, backup));

@@ -73,7 +73,10 @@ function requireVariables(directory: string, { variables }: HostFiles): void {
   configurationIn(file, variables);
 }
 
-/** @param flags the options that have no effect on a directory from `hosts init`, and are therefore rejected */
+/**
+ * Uses a directory from `hosts init` as the source.
+ * @param flags Options that must be unset, because they would have no effect on such a directory.
+ */
 function planGiven(host: HostFiles, ...flags: readonly unknown[]): Source {
   if (flags.some((flag) => flag !== undefined))
     throw new UsageProblem(

@@ -30,14 +30,14 @@ export type Case =
 
 export type Plan = Case & {
   readonly source: Source;
-  /** The settings of the bucket to which an installed host's files move, if they do. */
+  /** The S3 settings to add, if an installed host's files are moving to a bucket. */
   readonly bucket: Texts | undefined;
   readonly backup: BackupPlace | undefined;
   readonly isRehearsal: boolean;
   readonly warnings: readonly string[];
 };
 
-/** False stands for a warning that doesn't apply. */
+/** A list of warnings, with `false` in place of those that don't apply. */
 type Warnings = readonly (string | false)[];
 
 function requireConsistent(options: InstallOptions): void {
@@ -51,7 +51,10 @@ function requireConsistent(options: InstallOptions): void {
     throw new UsageProblem("A directory name is empty. Check for an unset shell variable.");
 }
 
-/** A restore never coincides with a join, because `planSource` rejects either while the other is under way. */
+/**
+ * Selects the installation case. A restore and a join can't coincide, because `planSource` rejects either
+ * while the other is in progress.
+ */
 function caseOf(found: Found, source: Source, restore: Restore | undefined): Case {
   if (restore !== undefined) return { type: "restore", restore };
   const pending = source.type === "invited" ? source.invitation : found.record?.join;
@@ -60,13 +63,17 @@ function caseOf(found: Found, source: Source, restore: Restore | undefined): Cas
   return { type: found.type === "empty" ? "install" : "upgrade" };
 }
 
-/** An installed host takes nothing from `--variables` except its first bucket. */
+/**
+ * Handles `--variables` on an installed host, where it can only add a first bucket. Other changes are ignored
+ * with a warning.
+ */
 async function planVariables(
   found: Found,
   options: InstallOptions,
 ): Promise<{ readonly bucket: Texts | undefined; readonly warnings: Warnings }> {
   const { variables: file } = options;
-  // The command that installed a server can be rerun after its file has been deleted.
+  // Tolerate a missing file, so that the original install command can be rerun after the file has been
+  // deleted.
   const isGone = found.type !== "empty" && file !== undefined && !existsSync(file);
   const given = isGone ? {} : await givenVariables(options);
   if (found.type === "empty") return { bucket: undefined, warnings: [] };
@@ -103,7 +110,7 @@ async function checkCertificates(found: Found, source: Source, options: InstallO
   const isCopied = source.type === "given" && directory !== undefined;
   if (isCopied) await requireKeyPairs(resolve(directory), source.host);
   if (found.type === "empty") return;
-  // The files of a given directory replace the host's, and the host keeps its others.
+  // Check the merged result: the new directory's TLS files overwrite the host's, and its other files remain.
   const host = isCopied ? { ...source.host, tls: { ...found.host.tls, ...source.host.tls } } : found.host;
   await requireKeyPairs(found.paths.host, host, { isRenewed: source.type !== "given" });
   if (!force) await requireAcceptedCertificate({ ...found, host }, options);

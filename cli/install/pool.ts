@@ -27,13 +27,13 @@ type Variables = Readonly<Record<string, string>>;
 
 const USER = "troika-pool";
 const UNIT = "troika-pool.service";
-/** systemd gives this folder to the service's user at each start. */
+/** The pool's state directory. systemd makes the service's user its owner on every start. */
 const STATE = "/var/lib/troika-pool/";
 const START_MS = 120_000;
 const REGISTRATION_MS = 5_000;
 /** A pool probes its addresses within this time after it has connected. */
 const PROBES_MS = 20_000;
-/** The variables that name paths, with the argument of `test` for the access that the pool needs. */
+/** Maps each path setting to the `test` flag for the access that the pool needs. */
 const ACCESS: Variables = {
   PROVERS_FILE: "-r",
   TROIKA_IDENTITY_FILE: "-r",
@@ -61,7 +61,7 @@ async function withCustomCA(credentials: Credentials, path: string | undefined):
   return { ...credentials, authority: await asOwnerOf(path, () => readCertificates(path)) };
 }
 
-/** Returns the token's name. */
+/** Checks that the token is allowed to run a pool, and returns its name. */
 async function requireProver(credentials: Credentials): Promise<string> {
   const session = await acceptedSession(credentials);
   if (session.role === undefined) return "pool";
@@ -85,7 +85,10 @@ async function requireAccess({ run }: Machine, variables: NodeJS.Dict<string>): 
   }
 }
 
-/** The pool gets its own /tmp, because a later `sudo npm` runs compiled code from the shared one. */
+/**
+ * Returns the pool's systemd unit. The pool gets a private /tmp, because a later `sudo npm` would run
+ * compiled code from the shared one.
+ */
 function unitFor(machine: Machine, drain_ms: number): string {
   const settings = [`EnvironmentFile=${pathsIn(machine.root).poolSettings}`, "PrivateTmp=yes"];
   const service = { user: USER, command: troikaCommand(machine, "pool"), settings };
@@ -93,9 +96,12 @@ function unitFor(machine: Machine, drain_ms: number): string {
 }
 
 /**
- * Only the log of this start shows that the cluster has accepted this process, and not an earlier one of the same name. A pool registers
- * when it has a circuit to offer. That circuit may not exist yet, or take an hour to download, so its accepted request for the list counts too.
- * @param probes whether the pool checks its addresses
+ * Restarts the pool, and waits until the cluster has accepted it. We read this invocation's log, so that we
+ * don't mistake an earlier process with the same name for this one.
+ *
+ * A pool registers only once it has a circuit to prove, which may not exist yet or may take an hour to
+ * download. A successful request for the circuit list therefore counts too.
+ * @param probes Whether to also wait for the pool's address checks.
  */
 async function startPool(machine: Machine, probes: boolean): Promise<void> {
   let connected_at: number | undefined;
@@ -119,7 +125,11 @@ async function startPool(machine: Machine, probes: boolean): Promise<void> {
     );
 }
 
-/** @param given the pool's settings by their variables. Those of an earlier installation stay unless they are given. */
+/**
+ * Installs or upgrades the pool's service.
+ * @param given The pool's settings, keyed by environment variable. Omitted settings keep their installed
+ *   values.
+ */
 export async function installPool(machine: Machine, folder: string, given: Variables): Promise<void> {
   const paths = pathsIn(machine.root);
   for (const path of [paths.pool, paths.poolSettings]) requireProtected(path);
@@ -143,7 +153,7 @@ export async function installPool(machine: Machine, folder: string, given: Varia
     readPoolConfiguration(wanted),
   );
   const found = await asOwnerOf(folder, () => readCredentials(folder));
-  // An upgrade names the installed folder, and must keep addresses that were edited in pool.env.
+  // Passing the installed token directory means an upgrade, which must preserve addresses edited in pool.env.
   const isUpgrade = resolve(folder) === paths.pool;
   const credentials = { ...found, url: (isUpgrade ? wanted : settings).TROIKA_URL ?? found.url };
   const identity = settings.TROIKA_IDENTITY_FILE;
@@ -151,14 +161,15 @@ export async function installPool(machine: Machine, folder: string, given: Varia
     ...credentialFiles(credentials),
     ...(identity !== undefined && { identity: await asOwnerOf(identity, () => readText(identity)) }),
   };
-  // A pool may work through addresses that it has learned. If its credentials stay, only its own start tries them.
+  // If the credentials are unchanged, let the pool test them when it starts. It may rely on learned addresses
+  // that we don't know.
   const isKept = isUpgrade && Boolean(earlier.WORKER_ID) && credentials.url === earlier.TROIKA_URL;
   const authority = join(paths.pool, "ca.pem");
   const customCA = earlier.NODE_EXTRA_CA_CERTS === authority ? undefined : earlier.NODE_EXTRA_CA_CERTS;
   const name = isKept
     ? (earlier.WORKER_ID ?? "")
     : await requireProver(await withCustomCA(credentials, customCA));
-  // Several machines may share a token, but not a worker's id.
+  // Add a random suffix, because several machines may share a token but each needs its own worker ID.
   const WORKER_ID =
     wanted.WORKER_ID || `${name.replace(/^[\W_]+/, "pool-").slice(0, 32)}-${randomBytes(3).toString("hex")}`;
   const unit = unitFor(machine, Number(wanted.DRAIN_MS));

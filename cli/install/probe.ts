@@ -1,4 +1,4 @@
-/** Finds out who answers at an address. */
+/** Identifies the server at an address. */
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { get as getHttp, type IncomingMessage } from "node:http";
@@ -8,7 +8,10 @@ import { TLSSocket } from "node:tls";
 const ANSWER_MS = 10_000;
 const BODY_LENGTH_MAX = 65_536;
 
-/** A host without a quorum needs about two seconds. A machine that is off must not hold up a command for long. */
+/**
+ * Long enough for a host without a quorum, which takes about two seconds, but short enough that an offline
+ * machine doesn't stall the command.
+ */
 const HEALTH_MS = 5_000;
 
 export interface Probed {
@@ -16,11 +19,14 @@ export interface Probed {
   readonly body: string;
   /** The certificate that the server presented, in PEM format. */
   readonly certificate: string | undefined;
-  /** Whether the server has the key of this certificate. */
+  /** Checks whether the server presented this certificate, which proves that it has the private key. */
   readonly shows: (certificate: string | undefined) => boolean;
 }
 
-/** Sends no secret, and accepts any certificate, so that the caller can compare it. Rejects if nothing answers. */
+/**
+ * Sends an unauthenticated GET request, and rejects if there is no response. Accepts any certificate, so that
+ * the caller can inspect it.
+ */
 export async function probe(url: string, timeout_ms = ANSWER_MS): Promise<Probed> {
   const options = { agent: false, rejectUnauthorized: false, signal: AbortSignal.timeout(timeout_ms) };
   const request = (url.startsWith("https:") ? getHttps : getHttp)(url, options).on("error", () => {});
@@ -45,9 +51,10 @@ export interface HostIdentity {
 }
 
 /**
- * Asks who is at `url`. Names and certificates can't tell, because hosts share them, even across a restore.
- * Returns undefined unless a member of a cluster responds. The response isn't authenticated, so it must never
- * decide where a secret is sent.
+ * Identifies the host and cluster at `url`, or returns undefined if no cluster member responds. DNS names and
+ * certificates aren't enough, because hosts share them, even across a restore.
+ *
+ * The response isn't authenticated, so never use it to decide where to send a secret.
  */
 export async function identityAt(url: string): Promise<HostIdentity | undefined> {
   const health = await probe(`${url}/health`, HEALTH_MS)

@@ -5,10 +5,13 @@ import type { Health } from "../../src/api/cluster.ts";
 import { type OwnHost, ownHost, ownView, PAUSE_MS, votes } from "./cluster-link.ts";
 import type { HostFiles } from "./host-files.ts";
 
-/** A cluster that has just woken, or whose last host has just restarted, is healthy after this time. */
+/** How long to let a cluster become healthy after it wakes up or another host restarts. */
 const SETTLE_MS = 5_000;
 
-/** Returns the other voters that are not healthy, if the cluster works and would stop without this host. */
+/**
+ * Returns the other unhealthy voters if stopping this host would cost the cluster its quorum, and otherwise
+ * an empty list.
+ */
 async function missingVoters(host: OwnHost): Promise<readonly string[]> {
   const { link, own } = host;
   const voters = (await ownView(host))?.members.filter(votes) ?? [];
@@ -30,7 +33,7 @@ async function missingVoters(host: OwnHost): Promise<readonly string[]> {
   return voters.length - 1 - missing.length >= quorum ? [] : missing.map(({ node_id }) => node_id);
 }
 
-/** @throws {Problem} if a restart of this host would stop a cluster that works */
+/** Throws a {@link Problem} if restarting this host would take down a working cluster. */
 export async function requireQuorumWithout(host: HostFiles): Promise<void> {
   for (const until = performance.now() + SETTLE_MS; ; await sleep(PAUSE_MS)) {
     const missing = await missingVoters(ownHost(host));

@@ -1,4 +1,7 @@
-/** Keeps a rehearsed restore away from production's bucket and backups, also in later runs of the installer. */
+/**
+ * Keeps a restore rehearsal away from production's bucket and backups, including in later runs of the
+ * installer.
+ */
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { urlHost } from "../host-settings/public-names.ts";
 import type { InstallRecord } from "../hosts/record.ts";
@@ -7,7 +10,10 @@ import type { Found } from "./inspect.ts";
 import type { InstallOptions } from "./options.ts";
 import { bucketOf } from "./restore.ts";
 
-/** Returns whether this run installs or updates a rehearsal. A server never changes from one kind to the other. */
+/**
+ * Returns whether this run installs or updates a rehearsal. A server can never switch between rehearsal and
+ * production.
+ */
 export function isRehearsal({ type, paths, record }: Found, options: InstallOptions): boolean {
   const [isRecorded, isRequested] = [record?.rehearsal !== undefined, options.rehearsal === true];
   if (options.restore === undefined) return isRecorded;
@@ -37,7 +43,7 @@ export function requireOtherBucket(rehearsal: InstallRecord["rehearsal"], variab
     );
 }
 
-/** With one of production's names, a rehearsal would direct its own clients and pools to production. */
+/** Rejects production's public names, which would send the rehearsal's clients and pools to production. */
 export function requireOtherNames(
   { publicName = [] }: InstallOptions,
   productionUrls: readonly string[] = [],

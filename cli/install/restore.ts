@@ -1,4 +1,6 @@
-/** The parts of `hosts install --restore` that protect the old cluster, and its import. */
+/**
+ * Helpers for `hosts install --restore`: safety checks that protect the old cluster, and the import itself.
+ */
 import { Problem } from "../../process/problem.ts";
 import { endsWithHost } from "../../src/config/tokens.ts";
 import { bareHost } from "../../worker-sim/artifacts/proxy.ts";
@@ -18,14 +20,16 @@ async function isAnotherAt(url: string, own: HostFiles | undefined): Promise<boo
   if (answer === undefined || answer.status >= BAD_GATEWAY || answer.shows(own?.tls["host.pem"]))
     return false;
   if (own === undefined) return true;
-  // The certificate may be a proxy's, or a public one that both servers have.
+  // Compare cluster identities too, since the certificate may belong to a proxy or be a public one that both
+  // servers use.
   const [here, there] = await Promise.all([localUrl(own.settings), url].map(identityAt));
   return here?.founding_id === undefined || here.founding_id !== there?.founding_id;
 }
 
 /**
- * Two clusters with one bucket or backup folder would delete each other's files.
- * @param own this server, because the old name may point here by now
+ * Throws if the old server still responds. Two clusters that share a bucket or backup directory would delete
+ * each other's files.
+ * @param own This server, which the old name may already point to.
  */
 export async function requireOldServerGone(
   urls: readonly string[],
@@ -39,7 +43,10 @@ export async function requireOldServerGone(
     );
 }
 
-/** A bucket's name can be part of the host name or of the path, so the order of the words is ignored. */
+/**
+ * Returns a key for comparing buckets. We sort the URL's components, because the bucket name can be in either
+ * the hostname or the path.
+ */
 export function bucketOf({ S3_URL = "" }: Texts): string | undefined {
   const url = URL.parse(S3_URL);
   return url === null ? undefined : `${url.host}${url.pathname}`.split(/[./]/).filter(Boolean).sort().join();
@@ -62,7 +69,10 @@ export function restoredVariables(old: Texts, given: Texts, reuseBucket: boolean
   return { INPUT_RETENTION: "until-deleted", ...withTokens(kept, tokens), ...given };
 }
 
-/** Of the old hosts' own addresses, only this machine's becomes a public name. The other hosts get theirs with their invitations. */
+/**
+ * Returns the public names for a restored server. Drops the old hosts' individual addresses, except for this
+ * machine's. The other hosts get theirs when they are invited.
+ */
 export async function restoredNames({ urls, public_names }: ServerBackup): Promise<readonly string[]> {
   const all = urls.map((url) => bareHost(new URL(url)));
   if (public_names === undefined) return all;

@@ -19,8 +19,8 @@ export const FIRST_REPLICA = "coordinator-1";
 type Settings = Omit<InitOptions, "directory" | "variables">;
 
 /**
- * Replaces the hosts in root's directory.
- * @param first the variables, and the name of root's token, if the machine has no host yet
+ * Regenerates the host directories in root's directory.
+ * @param first The initial settings and the name of root's token, if the machine has no host yet.
  */
 async function rewrite(
   paths: Paths,
@@ -41,7 +41,10 @@ async function rewrite(
   rmSync(variables, { force: true });
 }
 
-/** Any hosts that an interrupted run left in root's directory were never in use, so they can be replaced. */
+/**
+ * Creates a single-host cluster in root's directory. Hosts left there by an interrupted run were never used,
+ * so it is safe to replace them.
+ */
 export function createCluster(
   paths: Paths,
   cluster: NewCluster,
@@ -50,7 +53,7 @@ export function createCluster(
 ): Promise<void> {
   const settings = {
     cluster_id: `${isRehearsal ? REHEARSAL_PREFIX : "troika-"}${randomBytes(4).toString("hex")}`,
-    // The host must reach itself, wherever its public name points.
+    // Use loopback, so that the host can reach itself regardless of where its public name points.
     peers: { [FIRST_REPLICA]: `https://127.0.0.1:${cluster.peerPort}` },
     public_names: cluster.public_names,
     publicPort: cluster.publicPort,
@@ -85,7 +88,10 @@ export async function renewHosts(paths: Paths, replica: string, options: Install
   });
 }
 
-/** From now on the host's directory holds the only copy of the tokens, and `hosts init` reads them there. */
+/**
+ * Records the installed host and deletes root's copy of its tokens. From now on, `hosts init` reads them from
+ * the host's directory.
+ */
 export async function adopt(paths: Paths, replica: string): Promise<void> {
   // The record must point to the host's file before root's copy disappears.
   await updateRecord(paths.hosts, { host: { directory: paths.host, replica } });

@@ -1,4 +1,4 @@
-/** Wrong credentials must not replace those of a service that works, so an installer tries them first. */
+/** Tests credentials before they are installed, so that bad ones don't replace those of a working service. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { Problem } from "../../process/problem.ts";
@@ -8,7 +8,7 @@ import { type Client, ClientError, createClient } from "../../src/client/index.t
 import { printable } from "../../src/telemetry/printable.ts";
 import type { Credentials } from "../tokens/credentials.ts";
 
-/** A host accepts a new token after this time. */
+/** How long a host can take to start accepting a new token. */
 export const NEW_TOKEN_MS = 2_000;
 
 export function acceptedSession(credentials: Credentials): ReturnType<Client["session"]> {

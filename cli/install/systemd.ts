@@ -1,4 +1,4 @@
-/** Writes units, and starts their services. */
+/** Writes systemd units and starts their services. */
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,7 +12,7 @@ import type { Machine } from "./machine.ts";
 const HEADER = "# Troika's installer replaces this file. Make your changes with `systemctl edit`.\n";
 const POLL_MS = 500;
 
-/** Quotes a value for a setting of a unit. */
+/** Quotes a value for use in a systemd unit. */
 export function unitWord(text: string): string {
   if (/[\p{Cc}$\\"]/u.test(text))
     throw new Problem(

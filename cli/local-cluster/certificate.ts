@@ -1,6 +1,7 @@
 /**
- * The certificates for `--https`. Clients trust `certificate.pem`, for example with `curl --cacert`. That file is an authority, and
- * the server presents another certificate signed by it, because rustls refuses a server's certificate that is an authority itself.
+ * Generates the certificates for `--https`. Clients trust the CA in `certificate.pem`, for example with
+ * `curl --cacert`. The server uses a separate certificate signed by that CA, because rustls rejects a CA
+ * certificate as a server certificate.
  */
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -10,11 +11,11 @@ import type { Identity } from "../system/x509.ts";
 const DAY_MS = 86_400_000;
 const VALID_DAYS = 365;
 
-/** Without an issuer, this makes the authority. */
+/** Creates a server certificate, or a CA if there is no issuer. */
 export async function makeCertificate(now: number, issuer?: Identity): Promise<Identity> {
   const { createIdentity } = await import("../system/x509.ts");
   return createIdentity({
-    // OpenSSL takes a certificate with its issuer's name for a self-signed one.
+    // The names must differ, or OpenSSL would treat the server certificate as self-signed.
     name: issuer === undefined ? "localhost" : "troika start",
     hostnames: ["localhost", "127.0.0.1", "::1"],
     days: VALID_DAYS,
@@ -30,7 +31,7 @@ export interface CertificateFiles extends Identity {
   readonly certificateFile: string;
 }
 
-/** Reads an identity from two files. It makes a new one if they are unusable, or if the certificate expires within a week. */
+/** Loads a key and certificate, and regenerates them if they are unusable or expire within a week. */
 async function ensureIdentity(
   keyFile: string,
   certificateFile: string,
@@ -52,7 +53,10 @@ async function ensureIdentity(
   return made;
 }
 
-/** The state of an earlier release has only the authority. It is kept, so that whoever trusts it needs no change. */
+/**
+ * Loads or creates the CA and the server certificate. State from older releases contains only the CA, which
+ * we reuse so that clients keep trusting it.
+ */
 export async function ensureCertificate(directory: string, now: number): Promise<CertificateFiles> {
   mkdirSync(directory, { recursive: true });
   const file = (name: string): string => join(directory, name);

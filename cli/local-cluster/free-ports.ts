@@ -13,8 +13,10 @@ function sentence(port: number, owner: string, state: PortState): string {
 }
 
 /**
- * @param timeout_ms how long to wait for a port: after a launcher was killed, its programs need some time to end
- * @throws {Problem} with the first port in use
+ * Checks that the router's and replicas' ports are free.
+ * @param timeout_ms How long to wait for them, since a killed launcher's child processes take a while to
+ *   exit.
+ * @throws {Problem} For the first port that is unavailable.
  */
 export async function requireFreePorts(layout: Layout, timeout_ms: number): Promise<void> {
   const needed = [{ name: "the router", port: layout.routerPort }, ...layout.members];

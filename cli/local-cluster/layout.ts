@@ -1,13 +1,13 @@
 /**
- * The ports, names and files of a local cluster. Each number of replicas has its own state directory and cluster id, because
- * the number of replicas of an existing group cannot be changed by configuration.
+ * The ports, names and paths of a local cluster. Each cluster size has its own state directory and cluster
+ * ID, because an existing cluster can't be resized through configuration.
  */
 
 import { join } from "node:path";
 import type { ReplicaCount } from "../connection/running.ts";
 
 export const DEFAULT_PORT = 8080;
-/** Difference between the port of the router and that of the first replica. */
+/** The offset of the first replica's port from the router's. */
 const REPLICA_PORT_OFFSET = 10;
 export const HOST = "127.0.0.1";
 
@@ -16,7 +16,7 @@ export interface Layout {
   readonly clusterId: string;
   readonly protocol: "http" | "https";
   readonly routerPort: number;
-  /** The replicas with their local ports, from `coordinator-1`. */
+  /** The replicas and their local ports, starting with `coordinator-1`. */
   readonly members: readonly { readonly name: string; readonly port: number }[];
   readonly directory: string;
   readonly persistDirectory: string;
@@ -25,12 +25,15 @@ export interface Layout {
 }
 
 export interface LayoutOptions {
-  /** Directory of the state of all local clusters. */
+  /** The directory that contains the state of all local clusters. */
   readonly stateRoot: string;
   readonly replicas: ReplicaCount;
   readonly port: number;
   readonly https: boolean;
-  /** Each replica has a process of its own, and storage that one process for all could not read. */
+  /**
+   * Whether each replica runs in its own process. That mode's storage isn't compatible with the
+   * single-process mode.
+   */
   readonly apart?: boolean;
   /** Selects the directory of `start --watch`, whose state is disposable. */
   readonly temporary?: boolean;

@@ -1,6 +1,6 @@
 /**
- * Files of registered circuits that exist only on this machine: `circuits add` copies them beside the state of the local
- * cluster, and its router's port serves them. Their names are their hashes.
+ * Serves circuit files that exist only on this machine. `circuits add` copies them into the local cluster's
+ * directory, named by their hashes, and we serve them on the router's port.
  */
 import { createReadStream, statSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -16,7 +16,10 @@ export function localFileUrl(routerUrl: string, sha256: string): string {
   return `${routerUrl}${PREFIX}${sha256}`;
 }
 
-/** Serves such a file, and returns whether the request was for one. An interrupted download can continue at a later byte. */
+/**
+ * Handles a request for a local file, or returns false for any other request. Supports Range requests for
+ * resuming downloads.
+ */
 export function serveLocalFile(
   directory: string,
   { url = "", headers }: IncomingMessage,

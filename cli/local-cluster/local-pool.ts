@@ -1,4 +1,4 @@
-/** The worker pool beside a local cluster: a process of its own, below the cluster's priority. */
+/** Runs a local cluster's worker pool in a separate, lower-priority process. */
 
 import { resolve } from "node:path";
 import { LAUNCHER } from "../../process/installation.ts";
@@ -7,7 +7,7 @@ import { HOST, type Layout, routerUrl } from "./layout.ts";
 import type { Logs } from "./logs.ts";
 
 const NICE = 10;
-/** The pool's metrics are so far above the router's port, and just below the replicas'. */
+/** The offset of the pool's metrics port from the router's, which puts it just below the replicas' ports. */
 const METRICS_PORT_OFFSET = 9;
 /** When the pool stops, proofs that take longer than this are cancelled and their leases are released. */
 const DRAIN_MS = 8_000;
@@ -43,7 +43,7 @@ export function startPool({
       env: {
         ...process.env,
         TROIKA_URL: routerUrl(layout),
-        // The user's token is for another cluster: this one has none.
+        // Don't pass on the user's token, which is for a different cluster. The local one doesn't use tokens.
         TROIKA_TOKEN: "",
         TROIKA_TOKEN_FILE: "",
         // The path is made absolute, because the pool runs in another directory.

@@ -1,9 +1,10 @@
 /**
- * The ports of a local cluster: one for the router, and one for each replica, which puts `/replicas/{name}` before the path. All
- * requests are forwarded to the runtime.
+ * Proxies a local cluster's ports to the runtime. There is one port for the router, and one per replica that
+ * prefixes paths with `/replicas/{name}`.
  *
- * The runtime trusts headers that begin with `mf-`, for example for the address of the client. With them, any web page could claim
- * to be local. So this proxy removes them, and the router of a local cluster answers only requests with the secret of this proxy.
+ * The runtime trusts `mf-` headers, for example to determine the client's address, so any web page could use
+ * them to pose as a local client. The proxy strips them, and the router accepts only requests that carry the
+ * proxy's secret.
  */
 
 import { randomUUID } from "node:crypto";
@@ -39,24 +40,24 @@ export type Upstream = Pick<LocalProxyOptions, "runtimePorts" | "held">;
 export interface LocalProxyOptions {
   /** Each request waits for this before it is forwarded. */
   readonly gate?: (() => Promise<void>) | undefined;
-  /** The port belongs to this replica, or to the router if absent. */
+  /** The replica that this port serves. Omitted for the router's port. */
   readonly replica?: string;
   /** Directory with the files of registered circuits that this port serves. */
   readonly files?: string;
-  /** Directory in which the runtime keeps its state, and with it the file store. */
+  /** The runtime's state directory, which also contains the file store. */
   readonly state?: string;
-  /** Takes the bodies of parts, if the cluster has a disk store. */
+  /** Passes upload bodies directly to the disk store, if the cluster has one. */
   readonly held?: HeldParts | undefined;
-  /** 0 chooses a free port. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number;
-  /** Ports of the runtime. If one does not answer, the next one is used. */
+  /** The runtime's ports. If one doesn't respond, we fail over to the next. */
   readonly runtimePorts: readonly number[];
   /** The router's `LAUNCHER_SECRET`. */
   readonly secret: string;
   readonly tls?: { readonly key: string; readonly certificate: string };
 }
 
-/** Headers that concern one connection, not the message (RFC 9110, 7.6.1). */
+/** Hop-by-hop headers, which a proxy must not forward (RFC 9110, 7.6.1). */
 const CONNECTION_HEADERS: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -73,7 +74,10 @@ function messageHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {
   );
 }
 
-/** @param sent the runtime may have received the request */
+/**
+ * Sends an error response when the runtime is unreachable. `sent` means that it may have received the
+ * request.
+ */
 function answerFailure(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
@@ -99,7 +103,7 @@ function answerProblem(incoming: IncomingMessage, outgoing: ServerResponse, fail
   outgoing.end(body);
 }
 
-/** Listens, and resolves when it does. */
+/** Starts the proxy, and resolves once it is listening. */
 export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalProxy> {
   const { replica, secret, tls, gate } = options;
   let { runtimePorts, held } = options;
@@ -136,12 +140,13 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
       else send();
     });
     upstream.on("response", (response) => {
-      // The process of a removed replica serves no clients, so their next attempt goes to another one.
+      // A removed replica's process doesn't serve clients, so send their retries to another one.
       if (response.statusCode === 503) avoid(target.port);
       outgoing.writeHead(response.statusCode ?? 502, messageHeaders(response.headers));
       response.on("error", () => outgoing.destroy());
       if (ticket === undefined || incoming.readableEnded) response.pipe(outgoing);
-      // The part was refused, and some clients read no answer until they have sent their body.
+      // The part was rejected. Drain it first, because some clients don't read the response until they have
+      // sent the body.
       else incoming.resume().once("end", () => response.pipe(outgoing));
     });
     upstream.on("error", () => {
@@ -152,7 +157,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     });
     outgoing.on("close", () => {
       if (outgoing.writableFinished) return;
-      // The client has given up before an answer came, so the runtime's process may hang.
+      // The client gave up before any response arrived, so this runtime process may be hung.
       if (!outgoing.headersSent) avoid(target.port);
       upstream.destroy();
     });
@@ -163,7 +168,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     if (options.files !== undefined && serveLocalFile(options.files, incoming, outgoing)) return;
     const noRoom = options.state === undefined ? undefined : reserveRoom(options.state, incoming, outgoing);
     if (noRoom === undefined) passOn(incoming, outgoing);
-    // Some clients read no answer until they have sent their body.
+    // Drain the request first, because some clients don't read the response until they have sent the body.
     else incoming.resume().once("end", () => answerProblem(incoming, outgoing, noRoom));
   };
 
@@ -196,7 +201,7 @@ export async function openLocalProxy(options: LocalProxyOptions): Promise<LocalP
     if (gate === undefined) return listener;
     return (incoming, ...rest) => {
       const { socket } = incoming;
-      // The server stops tracking a connection as soon as it asks for an upgrade.
+      // Track the socket ourselves, because the server stops doing so once it requests an upgrade.
       const drop = (): void => void socket.destroy();
       sockets.add(socket.on("error", drop));
       void gate().then(() => {

@@ -6,10 +6,10 @@ import { appendFileSync, mkdirSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 
-/** A larger file is renamed to `.1`, and replaces the previous one. */
+/** The size at which a log is rotated to `.1`, replacing the previous rotated file. */
 const MAX_FILE_BYTES = 32 * 1024 * 1024;
 const MAX_LINE_CHARACTERS = 64 * 1024;
-/** Lines are collected for so long, and then written together. */
+/** How long lines are buffered before being written. */
 const FLUSH_MS = 50;
 const RECENT_LINES = 200;
 
@@ -26,7 +26,7 @@ export interface Logs {
   /** Splits a program's output by line into the files that `name` chooses. */
   attach(source: Readable, name: (line: string) => string): void;
   write(name: string, line: string): void;
-  /** The last lines of one log, since this launcher began. */
+  /** Returns a log's most recent lines from the current run. */
   recent(name: string, count?: number): readonly string[];
   /** Writes the lines that have been collected. */
   flush(): void;
@@ -36,7 +36,10 @@ export function openLogs(directory: string, maxFileBytes = MAX_FILE_BYTES): Logs
   mkdirSync(directory, { recursive: true });
   const waiting = new Map<string, string>();
   const recent = new Map<string, string[]>();
-  /** The lines that could not be written, as on a full disk. They are dropped, and the cluster goes on. */
+  /**
+   * Counts the lines that we dropped from each log because a write failed, for example on a full disk. The
+   * cluster keeps running.
+   */
   const gaps = new Map<string, { readonly lines: number; readonly reason: string }>();
   let timer: NodeJS.Timeout | undefined;
 
@@ -53,7 +56,7 @@ export function openLogs(directory: string, maxFileBytes = MAX_FILE_BYTES): Logs
     timer = undefined;
     for (const [name, text] of waiting) {
       const gap = gaps.get(name);
-      // The failed write may have ended within a line.
+      // Start with a newline, because the failed write may have stopped mid-line.
       const notice =
         gap === undefined ? "" : `\nUp to ${gap.lines} lines are missing from this log: ${gap.reason}\n`;
       try {

@@ -1,6 +1,6 @@
 /**
- * Runs the Worker and its Durable Objects on this machine with `wrangler dev`, without any access to the network. It is started
- * again when it ends unexpectedly or no longer answers.
+ * Runs the Worker and its Durable Objects locally with `wrangler dev`, entirely offline. Restarts it if it
+ * crashes or stops responding.
  */
 
 import { rmSync, symlinkSync } from "node:fs";
@@ -15,9 +15,15 @@ import { keepResponsive } from "./liveness.ts";
 import { type Logs, logOf } from "./logs.ts";
 
 const GRACE_MS = 3_000;
-/** A probe waits in line with all other requests, and a runtime that is only busy must not be restarted. */
+/**
+ * A generous timeout, because probes queue behind other requests and we must not restart a runtime that is
+ * merely busy.
+ */
 const PROBE_TIMEOUT_MS = 20_000;
-/** Every user can list the arguments of a process, so this module adds the secret ones from the environment. */
+/**
+ * A preload module that appends secret arguments from the environment, since any user can see a process's
+ * real arguments.
+ */
 const ADD_SECRETS = "data:text/javascript,process.argv.push(...JSON.parse(process.env.SECRET_ARGUMENTS))";
 
 export interface RuntimeOptions {
@@ -30,7 +36,7 @@ export interface RuntimeOptions {
   readonly port: number;
   /** Variables of the Worker that other users of the machine must not see. */
   readonly secrets: Readonly<Record<string, string>>;
-  /** Prints a line at the terminal. */
+  /** Prints a line to the terminal. */
   readonly say: (line: string) => void;
 }
 
@@ -48,7 +54,10 @@ function variableFlags(variables: Readonly<Record<string, string>>): readonly st
   return Object.entries(variables).flatMap(([name, value]) => ["--var", `${name}:${value}`]);
 }
 
-/** @param more additional variables of the Worker */
+/**
+ * Builds the arguments for `wrangler dev`.
+ * @param more Additional variables for the Worker.
+ */
 export function wranglerArguments(
   { config, layout, port }: Pick<RuntimeOptions, "config" | "layout" | "port">,
   more: Readonly<Record<string, string>> = {},
@@ -70,7 +79,10 @@ export function wranglerArguments(
   ];
 }
 
-/** Discards the debug log of wrangler, which would grow without limit. Its path must end in `.log`. */
+/**
+ * Returns a log path that links to /dev/null, since wrangler's debug log would grow without limit. Wrangler
+ * requires a name that ends in `.log`.
+ */
 function debugSink(layout: Layout): string {
   const path = join(layout.directory, "wrangler-debug.log");
   rmSync(path, { force: true });
@@ -78,7 +90,10 @@ function debugSink(layout: Layout): string {
   return path;
 }
 
-/** Turns off all requests of wrangler to the network: telemetry, updates, and examples of request metadata. */
+/**
+ * Returns an environment that disables wrangler's network requests for telemetry, updates and sample request
+ * metadata.
+ */
 export function wranglerEnvironment(layout: Layout): NodeJS.ProcessEnv {
   return {
     ...process.env,
@@ -94,7 +109,7 @@ export function wranglerEnvironment(layout: Layout): NodeJS.ProcessEnv {
     WRANGLER_NO_SKILLS_UPDATE_PROMPTS: "true",
     WRANGLER_LOG_PATH: debugSink(layout),
     WRANGLER_REGISTRY_PATH: join(layout.directory, "registry"),
-    // A changed wrangler.toml counts from the next start.
+    // Changes to wrangler.toml take effect on the next start.
     WRANGLER_CI_DISABLE_CONFIG_WATCHING: "true",
     // The explorer allows SQL queries of the replicas' tables without a token.
     X_LOCAL_EXPLORER: "false",

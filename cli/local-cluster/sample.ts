@@ -28,7 +28,10 @@ export interface SampleOptions {
   readonly stopped: AbortSignal;
 }
 
-/** @throws {Problem} when the task fails or takes too long. */
+/**
+ * Runs the sample task and prints its progress.
+ * @throws {Problem} If the task fails or times out.
+ */
 export async function showSample(options: SampleOptions): Promise<void> {
   const client = createClient({ url: routerUrl(options.layout) });
   const sample = await runTask(client, SAMPLE_LEAVES, options);

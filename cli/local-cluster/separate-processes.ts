@@ -1,4 +1,7 @@
-/** `npm start -- --apart`: runs each replica of a local cluster in its own process. They reach each other as on several hosts. */
+/**
+ * `npm start -- --apart`: runs each replica of a local cluster in its own process. They communicate the same
+ * way as self-hosted replicas.
+ */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { sharedKey } from "../../src/config/shared-key.ts";

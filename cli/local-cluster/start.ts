@@ -52,7 +52,7 @@ export interface StartOptions extends Omit<LayoutOptions, "temporary"> {
   readonly root: string;
   readonly fresh: boolean;
   readonly pool: boolean;
-  /** Proving threads of the pool. If undefined, the pool chooses their number. */
+  /** The number of proving threads, or undefined to let the pool decide. */
   readonly threads: number | undefined;
   /** Whether the cluster stops after the sample task. */
   readonly demo: boolean;
@@ -60,13 +60,19 @@ export interface StartOptions extends Omit<LayoutOptions, "temporary"> {
 
 const READY_MS = 90_000;
 const READY_POLL_MS = 100;
-/** After a launcher was killed, its programs need some time to end. */
+/** How long to wait for a killed launcher's child processes to exit. */
 const TAKEOVER_TIMEOUT_MS = 8_000;
 const SHOWN_LOG_LINES = 15;
-/** Uploads leave less room than on a host, so that a nearly full laptop still takes them. */
+/**
+ * The disk space that uploads must leave free. It is less than on a host, so that uploads still work on a
+ * nearly full laptop.
+ */
 const RESERVE_BYTES = 100e6;
 
-/** @throws {Problem} if a variable is wrong, because waiting would not help */
+/**
+ * Checks whether the cluster is ready.
+ * @throws {Problem} If it is misconfigured, since waiting wouldn't help.
+ */
 async function isReady(url: string): Promise<boolean> {
   const answer = (await clusterFetch()(`${url}/readyz`, { signal: AbortSignal.timeout(2_000) })
     .then((response) => response.json())
@@ -95,7 +101,7 @@ async function untilReady(url: string, layout: Layout, logs: Logs, stopped: Abor
   }
 }
 
-/** The parts that were started so far. They are stopped in reverse order. */
+/** The components started so far. They are stopped in reverse order. */
 interface Parts {
   lock?: Lock;
   logs?: Logs;
@@ -107,7 +113,10 @@ interface Parts {
   pool?: KeptRunning;
 }
 
-/** Keeps the logs, and the certificate that a running application may already trust. */
+/**
+ * Deletes the cluster's data, but keeps the logs and the certificate, which a running application may already
+ * trust.
+ */
 function discardState(layout: Layout): void {
   emptyData(layout);
   rmSync(localFilesDirectory(layout.directory), { recursive: true, force: true });
@@ -177,7 +186,10 @@ async function run(
   const failure = new AbortController();
   failed.catch((error: unknown) => failure.abort(error));
 
-  /** Starts the file store and the runtime, and returns where each replica's port, or else the router's, leads. */
+  /**
+   * Starts the file store and the runtime. Returns a function that gives a replica's upstream, or the
+   * router's if called without an index.
+   */
   async function launchRuntime(): Promise<(replicaIndex?: number) => Upstream> {
     const folder = storeFolder(layout.persistDirectory);
     if (existsSync(folder)) parts.store = await serveDiskStore(folder, RESERVE_BYTES);
@@ -266,8 +278,8 @@ async function run(
 }
 
 /**
- * Runs until it is stopped, or with `demo` until the sample task is done.
- * @throws {Problem} after all started parts have ended
+ * Runs the cluster until it is stopped or, with `demo`, until the sample task is done.
+ * @throws {Problem} On failure, after shutting down everything that was started.
  */
 export async function start(options: StartOptions, terminal: Terminal): Promise<void> {
   if (process.platform === "win32")

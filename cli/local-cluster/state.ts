@@ -1,6 +1,6 @@
 /**
- * The state directory of a local cluster, with a file that describes the cluster. State that is damaged or belongs to another
- * version or cluster is refused, because a new cluster would overwrite it.
+ * Manages a local cluster's state directory and the `cluster.json` that describes it. We reject state that is
+ * damaged, incompatible or from a different cluster, because starting would overwrite it.
  */
 
 import {
@@ -27,11 +27,11 @@ import { storedVersion } from "./stored-version.ts";
 const { oldest: OLDEST_VERSION, newest: CLUSTER_VERSION } = VERSIONS.tables;
 
 const clusterSchema = z.object({
-  /** Version of the tables of the replicas. Before version 3, this was always 1. */
+  /** The version of the replicas' table schema. Before version 3, this was always written as 1. */
   v: z.number().int(),
   cluster_id: z.string(),
   replicas: z.number().int(),
-  /** The time has the format of RFC 3339. */
+  /** When the cluster was created, in RFC 3339 format. */
   founded_at: z.iso.datetime(),
 });
 
@@ -39,7 +39,10 @@ function wayOut(layout: Layout): string {
   return `To start over, move ${layout.directory} elsewhere, or add --fresh if you no longer need its tasks and circuits`;
 }
 
-/** @throws {Problem} if the directory cannot be used */
+/**
+ * Creates the state directory if needed.
+ * @throws {Problem} If it can't be created or isn't writable.
+ */
 export function requireDirectory(layout: Layout): void {
   const { directory } = layout;
   try {
@@ -87,7 +90,7 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
     }
     const createdAt = new Date().toISOString();
     write(file, { cluster_id: layout.clusterId, replicas: layout.replicas, founded_at: createdAt });
-    // A state without this folder keeps its files in the emulated R2.
+    // Creating this directory enables the disk store. Without it, files are stored in the emulated R2.
     mkdirSync(storeFolder(layout.persistDirectory), { recursive: true });
     return { created: true, createdAt };
   }
@@ -116,7 +119,8 @@ export function openState(layout: Layout): { readonly created: boolean; readonly
   if (existsSync(layout.persistDirectory) && !statSync(layout.persistDirectory).isDirectory()) {
     throw new Problem(`${layout.persistDirectory} is not a directory. ${wayOut(layout)}.`);
   }
-  // The replicas upgrade their tables, so older code must refuse the state from now on.
+  // Record the new version. The replicas are about to upgrade their tables, so older releases must now reject
+  // this state.
   if (parsed.v !== CLUSTER_VERSION) write(file, parsed);
   return { created: false, createdAt: parsed.founded_at };
 }

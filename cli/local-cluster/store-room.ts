@@ -1,6 +1,6 @@
 /**
- * Refuses uploads for which the disk of a local cluster has no room. The emulated R2 would not report a full disk, and the replicas keep
- * their logs on the same one.
+ * Rejects uploads that wouldn't fit on a local cluster's disk. The emulated R2 doesn't report a full disk,
+ * and the replicas need the same disk for their logs.
  */
 import { statfsSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -9,12 +9,15 @@ import { megabytes } from "../terminal/progress.ts";
 
 const OPEN_PATH = /\/api\/v1\/files(?:\?|$)/;
 const PART_PATH = /\/api\/v1\/(?:files\/[^/]+\/parts\/\d+(?:\?|$)|cluster\/import\/files\/)/;
-/** This much stays free for the replicas. */
+/** The disk space to keep free for the replicas. */
 const RESERVE_BYTES = 2_000_000;
-/** With less room than this, the replicas may fail to commit the log entry that begins an upload. */
+/** With less free space than this, the replicas may fail to commit the log entry that starts an upload. */
 const ENTRY_BYTES = 200_000;
 
-/** For each directory, the bytes of the parts that are under way at any port. Clients send several parts at once. */
+/**
+ * The bytes reserved for in-flight parts in each directory, across all ports. Clients upload several parts
+ * concurrently.
+ */
 const reserved = new Map<string, number>();
 
 function reserve(directory: string, bytes: number): void {
@@ -22,8 +25,8 @@ function reserve(directory: string, bytes: number): void {
 }
 
 /**
- * If the request uploads a part of a file, reserves room on the disk of `directory` until the response closes.
- * Returns a problem if the part does not fit, or if the request begins an upload on a full disk.
+ * Reserves disk space for a part upload until its response closes. Returns an error if the part doesn't fit,
+ * or if the request starts a new upload on a full disk.
  */
 export function reserveRoom(
   directory: string,

@@ -1,4 +1,4 @@
-/** The version of the tables that a local cluster's replicas have stored, read from their databases while nothing runs. */
+/** Reads the table schema version from a stopped local cluster's databases. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 

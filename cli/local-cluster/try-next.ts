@@ -4,7 +4,10 @@ import { shellWord } from "../terminal/output.ts";
 import { type Layout, memberUrl, routerUrl } from "./layout.ts";
 import { SAMPLE_LEAVES } from "./sample.ts";
 
-/** @param choice the flags that select this cluster; empty for the default state directory */
+/**
+ * Formats the example commands.
+ * @param choice The flags that select this cluster, or an empty string for the default state directory.
+ */
 export function tryNext(layout: Layout, certificateFile: string | undefined, choice: string): string {
   const curl = certificateFile === undefined ? "curl -s" : `curl -s --cacert ${shellWord(certificateFile)}`;
   const router = routerUrl(layout);

@@ -35,7 +35,10 @@ export async function localConfiguration(root: string, scratch: string): Promise
   });
 }
 
-/** Follows the byte order mark and tolerates invalid bytes, so that we accept every file that wrangler does. */
+/**
+ * Reads a text file, honoring its byte order mark and tolerating invalid bytes, so that we accept every file
+ * that wrangler does.
+ */
 function readText(path: string): string {
   const bytes = readFileSync(path);
   const encoding = bytes[0] === 0xff ? "utf-16le" : bytes[0] === 0xfe ? "utf-16be" : "utf-8";
@@ -52,7 +55,10 @@ function replaceFile(path: string, text: string): void {
   renameSync(`${path}.${process.pid}`, path);
 }
 
-/** A local cluster has every verifier, so its `main` is a module that imports the switches and the project's own entry. */
+/**
+ * Enables every optional verifier by pointing `main` at a generated module that imports them along with the
+ * project's entry point.
+ */
 function withSwitches(root: string, config: RawConfig): RawConfig {
   if (typeof config.main !== "string" || config.no_bundle === true) return config;
   const entry = JSON.stringify(resolve(root, config.main));
@@ -65,7 +71,7 @@ function withSwitches(root: string, config: RawConfig): RawConfig {
   return { ...config, main: LOCAL_ENTRY };
 }
 
-/** Adapts the top level of a configuration, or one of its environments. */
+/** Removes production settings from a configuration's top level or one of its environments. */
 function withoutProduction(section: RawConfig, devVars: NodeJS.Dict<string>): RawConfig {
   // wrangler would give local requests the host name of the first route or of `dev.host`, which a router
   // without tokens rejects. `secrets` would hide settings in .dev.vars, and ask for production's secrets.

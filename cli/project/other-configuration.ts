@@ -1,16 +1,19 @@
-/** Warns of a configuration that wrangler prefers to Troika's when it is run without `--config`. */
+/** Warns if wrangler would pick up a different configuration from Troika's when run without `--config`. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { shellWord, warn } from "../terminal/output.ts";
 
-/** Wrangler searches all parent folders for each name before it tries the next. Build tools write the first file, which redirects it. */
+/**
+ * The files that wrangler looks for, in order. It searches all parent directories for each before trying the
+ * next. The first is a redirect that build tools write.
+ */
 const SEARCHED = [".wrangler/deploy/config.json", "wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 
 function foldersFrom(folder: string): readonly string[] {
   return dirname(folder) === folder ? [folder] : [folder, ...foldersFrom(dirname(folder))];
 }
 
-/** @param path the absolute path of Troika's configuration */
+/** Prints a warning if another configuration takes precedence over `path`, which must be absolute. */
 export function warnOfOtherConfiguration(path: string): void {
   const folders = foldersFrom(dirname(path));
   const found = SEARCHED.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);

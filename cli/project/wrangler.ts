@@ -1,4 +1,4 @@
-/** How wrangler is called, and the `wrangler.toml` that it gets. */
+/** Runs wrangler, and reads and validates the project's `wrangler.toml`. */
 
 import { execFile } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -11,7 +11,10 @@ import { Problem } from "../../process/problem.ts";
 import { type Script, scriptsOf } from "../worker/scripts.ts";
 
 export const CONFIGURATION = "wrangler.toml";
-/** The entry has the same path in a clone and in a user's project, so that a configuration can move from one to the other. */
+/**
+ * The Worker's entry point. The path is the same in a clone and in a user's project, so configurations are
+ * portable between them.
+ */
 export const ENTRY = "src/worker.ts";
 const BUILD_SCRIPT = "src/dashboard/build.ts";
 
@@ -19,12 +22,15 @@ export function wranglerProgram(): string {
   return createRequire(import.meta.url).resolve("wrangler");
 }
 
-/** The build command of a clone needs the Node that runs Troika. That of a user's project keeps the user's. */
+/**
+ * Returns the PATH for wrangler. A clone's build command must use the same Node as Troika, whereas a user's
+ * project keeps their own.
+ */
 export function wranglerPath(): string | undefined {
   return PACKAGED ? process.env.PATH : [dirname(process.execPath), process.env.PATH].join(delimiter);
 }
 
-/** Runs a command of wrangler, and returns its output. The error of a failed command has `stderr`. */
+/** Runs a wrangler command and returns its stdout. On failure, the error includes `stderr`. */
 export async function askWrangler(root: string, args: readonly string[]): Promise<string> {
   const env = { ...process.env, PATH: wranglerPath(), WRANGLER_LOG: "log", NO_COLOR: "1" };
   const command = ["--no-warnings", wranglerProgram(), ...args];
@@ -48,7 +54,10 @@ function settingsIn(root: string): string {
   return text.replaceAll(/^\s*#.*/gm, "");
 }
 
-/** Checks the syntax with wrangler's own library, because `wrangler dev` only logs such an error and goes on waiting. */
+/**
+ * Checks the syntax with wrangler's own TOML parser, because `wrangler dev` would just log the error and keep
+ * waiting.
+ */
 function requireToml(path: string): void {
   try {
     parse(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
@@ -59,12 +68,18 @@ function requireToml(path: string): void {
   }
 }
 
-/** A project may have a `wrangler.toml` of another Worker, which Troika must neither run nor deploy. */
+/**
+ * Checks whether the project's `wrangler.toml` is Troika's. It may belong to another Worker, which we must
+ * not run or deploy.
+ */
 export function isConfigured(root: string): boolean {
   return /class_name["']?\s*=\s*["']Replica["']/.test(settingsIn(root));
 }
 
-/** The scripts that `deploy --rolling` makes of the project. A configuration with a mistake must not stop the revocation of a token. */
+/**
+ * Returns the scripts that `deploy --rolling` creates for the project. Parsing is lenient, so that a broken
+ * configuration can't block revoking a token.
+ */
 export function rollingScripts(root: string): readonly Script[] {
   const setting = (key: string) =>
     new RegExp(`^\\s*${key}\\s*=\\s*["']?([\\w-]+)`, "m").exec(settingsIn(root))?.[1];
@@ -77,7 +92,10 @@ export function projectConfiguration(): string {
   return own.replace(/^(?:#.*\n)*\[build\]\n(?:[^[\n].*\n)*\n?/m, "");
 }
 
-/** @throws {Problem} that says what to change, if the configuration was kept from a clone and needs its sources */
+/**
+ * Throws a {@link Problem} with instructions if the configuration was copied from a clone and still depends
+ * on its sources.
+ */
 export function requireUsable(root: string): void {
   const path = join(root, CONFIGURATION);
   const settings = settingsIn(root);
@@ -92,12 +110,12 @@ export function requireUsable(root: string): void {
     );
 }
 
-/** All projects import the clone's dashboard, so a process builds it once. */
+/** The dashboard build, cached per process because all projects import it from the same clone. */
 let dashboard: Promise<unknown> | undefined;
 
 /**
- * Makes the project ready for wrangler, and returns the path of its configuration.
- * @throws {Problem}
+ * Prepares the project for wrangler, and returns the path of its configuration.
+ * @throws {Problem} If the configuration is missing or invalid.
  */
 export async function prepareProject(root: string): Promise<string> {
   if (!isConfigured(root))
@@ -107,7 +125,7 @@ export async function prepareProject(root: string): Promise<string> {
   requireToml(join(root, CONFIGURATION));
   if (PACKAGED) requireUsable(root);
   else if (!settingsIn(root).includes(BUILD_SCRIPT)) {
-    // The configuration of the first release has no [build] section.
+    // Build the dashboard ourselves, because the first release's configuration has no [build] section.
     dashboard ??= import("../../src/dashboard/build.ts").then(({ buildDashboard }) => buildDashboard());
     await dashboard;
   }

@@ -36,7 +36,10 @@ export function parseWatched(values: readonly string[]): readonly WatchedCircuit
   });
 }
 
-/** circom writes `age_js/age.wasm` and `age.sym`. The key may have a suffix, as in `age_final.zkey`. */
+/**
+ * Finds the wasm and `.sym` files for a zkey. circom writes `age_js/age.wasm` and `age.sym`, and the key may
+ * have a suffix, as in `age_final.zkey`.
+ */
 export function filesOf({ name, zkey }: WatchedCircuit): BuildFiles {
   const directory = dirname(zkey);
   const keyStem = basename(zkey, ".zkey");

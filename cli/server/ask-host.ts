@@ -1,4 +1,7 @@
-/** Calls a replica at its host's address for other hosts. That needs the keys of a host, and no token. */
+/**
+ * Calls a replica through its host's peer port. These calls authenticate with a host's keys instead of a
+ * token.
+ */
 import { readFileSync } from "node:fs";
 import { request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
@@ -8,9 +11,9 @@ import { ASK_PREFIX, KEY_HEADER, SENDER_HEADER } from "../../src/protocol/remote
 import type { ReplicaCalls } from "../../src/protocol/rpc.ts";
 import type { HostSettings } from "../host-settings/settings.ts";
 
-/** The host for which a call speaks. */
+/** The identity and credentials of the calling host. */
 export interface Caller extends Pick<HostSettings, "replica" | "keys"> {
-  /** The files of its folder `tls`, by their names. */
+  /** The contents of the files in its `tls` directory, keyed by file name. */
   readonly tls: Readonly<Record<string, string>>;
 }
 
@@ -29,7 +32,7 @@ export class HostResponseError extends Error {
   }
 }
 
-/** @throws if there is no answer in time */
+/** Sends a JSON request to a host's peer port. Rejects on a timeout or any status other than 200. */
 export function callHost<Answer>(
   { replica, keys, tls }: Caller,
   { name, address }: Addressee,
@@ -61,7 +64,7 @@ export interface OwnReplica {
   readonly settings: HostSettings;
 }
 
-/** @throws if there is no answer in time */
+/** Calls this host's own replica through its peer port. Rejects if it doesn't respond in time. */
 export async function askOwn<Path extends keyof ReplicaCalls>(
   { directory, settings }: OwnReplica,
   path: Path,

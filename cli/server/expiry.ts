@@ -6,7 +6,7 @@ import { DAY_MS } from "../../src/config/variables.ts";
 
 const WARNING_MS = 14 * DAY_MS;
 
-/** Returns milliseconds since 1970. In a chain, the certificate that expires first counts. */
+/** Returns the earliest expiry in a certificate chain, in milliseconds since the epoch. */
 export function expiryOf(path: string): number {
   const chain = readText(path).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [""];
   try {
@@ -16,7 +16,7 @@ export function expiryOf(path: string): number {
   }
 }
 
-/** A line for each of these files that has expired, or soon will. */
+/** Returns a warning for each certificate that has expired or will expire soon. */
 export function expiryWarnings(paths: readonly string[], now = Date.now()): readonly string[] {
   return paths.flatMap((path) => {
     const end = expiryOf(path);

@@ -1,10 +1,13 @@
-/** Hands leadership over before a host is stopped. Its replica is asked at the address for other hosts. */
+/** Transfers leadership before a host stops, by calling its replica through the peer port. */
 import type { Leadership } from "../../src/protocol/rpc.ts";
 import { askOwn, type OwnReplica } from "./ask-host.ts";
 
 const HAND_OVER_MS = 3_000;
 
-/** Says whether another replica leads now. If none does, the others elect one when this replica is gone. */
+/**
+ * Transfers leadership if this replica has it, and logs the outcome. If that fails, the others hold an
+ * election after it stops.
+ */
 export async function handOver(own: OwnReplica, say: (line: string) => void): Promise<void> {
   try {
     const observed = await askOwn(own, "/observe", { what: "leadership" }, HAND_OVER_MS);

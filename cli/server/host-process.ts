@@ -1,4 +1,4 @@
-/** The workerd process of one host. It is started again when it ends by itself, or the clock is set back. */
+/** Runs a host's workerd process, and restarts it if it exits or the clock jumps backward. */
 
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -26,20 +26,23 @@ export interface HostOptions {
   readonly worker: string;
   readonly wasm: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
-  /** The folder into which `watchTokens` writes. Without it, the tokens are those of `variables`. */
+  /** The directory that `watchTokens` writes to. If omitted, the tokens come from `variables`. */
   readonly tokens?: string;
   /** Whether the kernel supports IPv6. Defaults to true. */
   readonly hasIpv6?: boolean;
 }
 
 interface HostProcessOptions extends HostOptions {
-  /** The time between asking the process to end and killing it. */
+  /** How long the process has to exit before we kill it. */
   readonly grace_ms: number;
   readonly attach: (process: Guarded) => void;
   readonly say: (line: string) => void;
 }
 
-/** workerd opens an IPv6 socket for each of these hosts, and exits if it can't. */
+/**
+ * Replacement addresses for machines without IPv6. workerd opens an IPv6 socket for each of the originals,
+ * and exits if it can't.
+ */
 const IPV4_FALLBACKS: Readonly<Record<string, string>> = {
   "*": "0.0.0.0",
   "[::]": "0.0.0.0",
@@ -47,9 +50,9 @@ const IPV4_FALLBACKS: Readonly<Record<string, string>> = {
 };
 
 /**
- * The process listens on an IP address if the URL has one, and for `localhost` only on this machine, because the router may then trust
- * requests without a token. For another name it listens on all addresses, which is `*`: the name may resolve to another address on
- * this machine.
+ * Returns the address to bind for a URL. An IP address is used as is. `localhost` binds only to loopback,
+ * because the router may then accept requests without a token. Any other name binds to all interfaces (`*`),
+ * since it may resolve differently on this machine.
  */
 export function listeningAt(url: string, hasIpv6 = true): { readonly host: string; readonly port: number } {
   const { protocol, hostname, port } = new URL(url);
@@ -120,7 +123,7 @@ function socketsOf(options: HostOptions, clientTls = publicTls(options)): readon
   ];
 }
 
-/** The paths of the certificates that the host shows or trusts. */
+/** Returns the paths of the certificates that the host presents or trusts. */
 export function certificatesOf(options: HostOptions): readonly string[] {
   const used = socketsOf(options).flatMap(({ tls }) => [tls?.certificate ?? [], tls?.authority ?? []].flat());
   return [...new Set(used)].map((path) => join(options.worker, path));
@@ -135,12 +138,15 @@ function expiryVariables(options: HostOptions): Readonly<Record<string, string>>
   };
 }
 
-/** The number of replicas that bootstrap the group. It is odd: with an even number of hosts, one was added later through the API. */
+/**
+ * Returns the number of replicas that bootstrap the cluster, which is always odd. An even count means that a
+ * host was added later through the API.
+ */
 function initialVoters(members: number): number {
   return members % 2 === 0 ? members - 1 : members;
 }
 
-/** Returns the path of the file that workerd reads. */
+/** Writes workerd's configuration file, and returns its path. */
 export function writeConfiguration(options: HostOptions): string {
   const { directory, settings, worker, wasm, variables } = options;
   const { replica, cluster_id, peers, keys, from } = settings;

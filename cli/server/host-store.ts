@@ -9,8 +9,9 @@ import { type DiskStore, serveDiskStore } from "../disk-store/server.ts";
 import { removeStamp, renewStamp, requireSameStore } from "../disk-store/stamp.ts";
 
 /**
- * Returns undefined if the host has no disk store.
- * @throws {Problem} if the folder is not the host's store, or a bucket would hide files that are on the disk
+ * Starts the host's disk store, or returns undefined if it doesn't use one.
+ * @throws {Problem} If the directory isn't this host's store, or a bucket is configured while files remain on
+ *   disk.
  */
 export async function openHostStore(
   directory: string,

@@ -27,15 +27,18 @@ import { watchSettings } from "./settings-watch.ts";
 import { watchTokens } from "./token-watch.ts";
 
 /**
- * Requests under way end within this time, or are cut off. It is short, because workerd leaves new connections without an answer as
- * soon as it has been asked to end: their clients go on at another host only when it is gone.
+ * How long in-flight requests have to finish at shutdown. It is short because a stopping workerd leaves new
+ * connections hanging, and their clients fail over to another host only once it has exited.
  */
 export const GRACE_MS = 200;
 const MARGIN_MS = 5_000;
 const ANSWER_MS = 2_000;
 const PAUSE_MS = 100;
 
-/** After a restart, the former process may still finish its requests. */
+/**
+ * Checks that the host's ports are free. Waits briefly, because after a restart the previous process may
+ * still be finishing requests.
+ */
 async function requireFreeAddresses(
   { public: url, peers, replica }: HostSettings,
   hasIpv6: boolean,
@@ -59,7 +62,10 @@ async function requireFreeAddresses(
   }
 }
 
-/** Waits for the replica's first answer. The request also makes a new replica look for the others, to bootstrap the group. */
+/**
+ * Waits until the replica responds. The request also prompts a new replica to look for its peers and
+ * bootstrap the cluster.
+ */
 async function untilAnswered(own: OwnReplica, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
@@ -72,12 +78,12 @@ async function untilAnswered(own: OwnReplica, signal: AbortSignal): Promise<void
 }
 
 /**
- * A read wakes the group if it is idle. Otherwise the replica would not hear of a leader that was elected while it was away, and the
- * leader would not hear that it is back, until the next request.
+ * Wakes an idle cluster with a read. Otherwise, until the next request, this replica wouldn't learn of a
+ * leader elected while it was down, and the leader wouldn't know that it is back.
  */
 async function takePart(own: OwnReplica): Promise<void> {
   const query = { type: "circuit-keys", names: [] } as const;
-  // Without a majority there is nothing to take part in yet.
+  // Ignore errors, since there may not be a quorum yet.
   await askOwn(own, "/read", { query, consistency: "linearizable" }, ANSWER_MS).catch(() => {});
 }
 

@@ -1,4 +1,4 @@
-/** Tells a host's running Worker how its `variables.json` differs from the variables that it was started with. */
+/** Watches `variables.json`, and tells the running Worker about changes that are waiting for a restart. */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Configuration } from "../../src/config/configuration.ts";
@@ -8,9 +8,12 @@ import { readVariables } from "../host-settings/settings.ts";
 import { configurationIn } from "../tokens/secrets-file.ts";
 
 const POLL_MS = 500;
-/** Tokens need no restart. */
+/** The settings that require a restart, which is all of them except the tokens. */
 const NAMES = Object.keys(variables.shape).filter((name) => name !== "TROIKA_TOKENS");
-/** The faulty edit may be one that was meant to raise a retention. */
+/**
+ * What we report for an invalid file. We keep tasks and events, in case the broken edit was meant to extend
+ * their retention.
+ */
 const WRONG: Pending = { changed: [], is_wrong: true, keeps_tasks: true, keeps_events: true };
 
 type Values = Readonly<Record<string, string>>;
@@ -28,8 +31,8 @@ function pendingOf(changed: readonly string[], running: Configuration, named: Co
 }
 
 /**
- * Returns the function that stops the polling.
- * @param folder the Worker reads the result from it
+ * Starts polling the settings file, and returns a function that stops it.
+ * @param folder The directory where we write the result for the Worker to read.
  */
 export function watchSettings(
   file: string,
@@ -43,7 +46,10 @@ export function watchSettings(
   let passed: string | undefined;
   let lastRight = NOTHING_PENDING;
 
-  /** Returns undefined if the file is as it was. */
+  /**
+   * Returns the pending changes and a log message, or undefined if the file hasn't changed since the last
+   * poll.
+   */
   function look(): readonly [Pending, line?: string] | undefined {
     const before = seen;
     seen = undefined;

@@ -1,4 +1,7 @@
-/** Passes the tokens of a host's `variables.json` on to its running router, so that a change of them needs no restart. */
+/**
+ * Forwards the tokens in a host's `variables.json` to its running router, so that changing them doesn't
+ * require a restart.
+ */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -9,8 +12,9 @@ import { readTokens } from "../tokens/secrets-file.ts";
 const POLL_MS = 500;
 
 /**
- * Polls the file, because tools replace it in ways that end a watch on it. Returns the function that stops the polling.
- * @param folder the router reads the tokens from it
+ * Starts polling the file, and returns a function that stops it. We poll because tools often replace a file
+ * in ways that break a file watcher.
+ * @param folder The directory where we write the tokens for the router to read.
  */
 export function watchTokens(file: string, folder: string, say: (line: string) => void): () => void {
   const path = join(folder, TOKENS_FILE);
@@ -20,7 +24,7 @@ export function watchTokens(file: string, folder: string, say: (line: string) =>
     const tokens = readTokens(file, readVariables(file));
     const text = JSON.stringify(tokens);
     if (text === passed) return;
-    // Without tokens a host would serve every program on its machine.
+    // Never reload an empty list, which would give every program on this machine access.
     if (passed !== undefined && tokens.length === 0) throw new Problem(`${file} has no tokens.`);
     writeFileSync(`${path}.new`, text, { mode: 0o600 });
     renameSync(`${path}.new`, path);

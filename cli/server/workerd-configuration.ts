@@ -1,18 +1,21 @@
-/** The configuration of a workerd process that runs the Worker with its replicas. File names are relative to its own file. */
+/**
+ * Generates the workerd configuration that runs the Worker and its replicas. File names in it are relative to
+ * the configuration file.
+ */
 
-/** The names of files in PEM format. */
+/** The paths of the PEM files for a TLS endpoint. */
 export interface TlsFiles {
   readonly key: string;
   readonly certificate: string;
-  /** The other side must have a certificate of this authority. */
+  /** The CA that must have signed the peer's certificate. */
   readonly authority?: string;
 }
 
 export interface WorkerdSocket {
   readonly name: string;
-  /** The address has the form `127.0.0.1:8080`. */
+  /** The address to listen on, such as `127.0.0.1:8080`. */
   readonly address: string;
-  /** The exported class that answers; by default the router. */
+  /** The exported class that handles requests. Defaults to the router. */
   readonly entrypoint?: string;
   readonly tls?: TlsFiles | undefined;
 }
@@ -29,7 +32,7 @@ export interface WorkerdOptions {
   /** Directory in which the replica records the clusters that it has been part of. */
   readonly joined?: string;
   readonly v8Flags?: readonly string[];
-  /** The network for calls to other hosts. Without it, the Worker calls none. */
+  /** The network for calls to other hosts. If omitted, the Worker can't call any. */
   readonly hostNetwork?: { readonly tls?: TlsFiles | undefined };
 }
 
@@ -76,8 +79,8 @@ export function workerdConfiguration(options: WorkerdOptions): string {
     bindings.push(`( name = "TOKEN_FOLDER", service = "tokens" )`);
   }
   if (variables.S3_URL || variables.DISK_STORE) {
-    // Other requests get a network of their own, because that of the hosts trusts only the cluster's authority.
-    // Without the system's CA bundle, workerd does not start with this option.
+    // The file store needs a separate network, because the hosts' network trusts only the cluster's CA. Set
+    // `trustBrowserCas` only for HTTPS, since workerd then won't start without a system CA bundle.
     const tls = /^http:/i.test(variables.S3_URL || "http:")
       ? ""
       : ", tlsOptions = ( trustBrowserCas = true )";

@@ -1,4 +1,7 @@
-/** The step `proof` of `smoke`. It makes one proof, which may take hours, and reads it at every address. */
+/**
+ * The `proof` step of `smoke`. It generates a single proof, which may take hours, and reads it through every
+ * address.
+ */
 
 import { randomBytes } from "node:crypto";
 import { commandLine } from "../../process/installation.ts";
@@ -18,7 +21,7 @@ export interface ProofOptions extends Pick<TaskFlags, "file">, SealFlags {
   readonly circuit?: string;
   /** JSON, `@file` or `-` for standard input. */
   readonly input?: string;
-  /** Maximum time of each step that waits, for example for the proof. */
+  /** The timeout for each step that waits, such as for the proof. */
   readonly timeout_ms: number;
 }
 
@@ -50,7 +53,10 @@ function whyUnproved(
     .join(" ");
 }
 
-/** Returns the task when it ends or the time is over, or else the reason why the wait has failed. */
+/**
+ * Waits until the task finishes or the timeout expires, and returns the task. Returns an error message if the
+ * wait itself fails.
+ */
 async function awaited(client: Client, task_id: string, timeout_ms: number): Promise<TaskView | string> {
   const { signal, dispose } = listenForStop("smoke", () => process.exit(INTERRUPTED));
   try {
@@ -63,7 +69,7 @@ async function awaited(client: Client, task_id: string, timeout_ms: number): Pro
   }
 }
 
-/** Returns the id of a task that was proved during this call. */
+/** Submits a task, waits for a fresh proof, and returns the task's ID. */
 export async function prove(client: Client, options: ProofOptions): Promise<string> {
   const { urls, circuit, input = "{}" } = options;
   const target = { url: urls.join(","), replicas: undefined, state: undefined };
@@ -88,7 +94,10 @@ export async function prove(client: Client, options: ProofOptions): Promise<stri
   throw new Problem(`${reason} ${fate}`);
 }
 
-/** Each host verifies proofs and reads the store by itself. */
+/**
+ * Fetches and checks the task's result. Run it for every address, because each host verifies proofs and
+ * accesses the file store independently.
+ */
 export async function readProof(client: Client, task_id: string): Promise<string> {
   const { circuit, proof, public_inputs = [], verified, worker_id } = await client.tasks.get(task_id);
   const proved = `task ${task_id} was proved by ${printable(worker_id ?? "a worker")}`;
@@ -96,12 +105,12 @@ export async function readProof(client: Client, task_id: string): Promise<string
     const { file_id } = proof as Partial<StoredFile>;
     if (file_id === undefined)
       throw new Problem(`This token isn't allowed to read the result of task ${task_id}.`);
-    // A result can have gigabytes, so only its beginning is read.
+    // Read only the first chunk, since a result can be several gigabytes.
     for await (const _ of client.files.read(file_id)) break;
     return `${proved}, and ${verified ? "the proof is valid" : "its result was stored without verification"}`;
   }
   const inputs = public_inputs.map(String);
-  // A built-in circuit is verified with the key of this checkout, so that the result does not depend on the deployment.
+  // Verify built-in circuits locally with our own key, so that the check is independent of the deployment.
   const builtIn = (await import("../../src/proofs/index.ts")).circuits.get(circuit);
   const { valid } =
     builtIn?.verify(proof, inputs, inputs) ??

@@ -1,4 +1,7 @@
-/** The steps of `smoke --thorough`: what only the real platform can show, and the profile that follows from it. */
+/**
+ * The extra steps of `smoke --thorough`, which measure latencies on the real platform and recommend a timing
+ * profile.
+ */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../process/problem.ts";
@@ -8,11 +11,13 @@ const WRITES = 20;
 const OPERATION_TTL_MS = 60_000;
 const POLL_MS = 250;
 const IDLE_MS_MAX = 30_000;
-/** The slowest commits that leave the election timeouts of these profiles enough room. */
+/** The highest commit latencies that fit safely within each profile's election timeout. */
 const BALANCED_MS = 100;
 const CLOUDFLARE_MS = 500;
 
-/** The times exclude the round trip between this machine and the router. A step that was not possible leaves no field. */
+/**
+ * The measured times, excluding the round trip to the router. Fields are omitted for steps that couldn't run.
+ */
 export interface Timings {
   round_trip_ms: number;
   commit_ms?: number;
@@ -70,7 +75,7 @@ async function transfer({ client, timings }: Measuring): Promise<string> {
   timings.transfer_ms = await timed(handOver, 2 * timings.round_trip_ms);
   const slowest = Math.max(...(await series(() => commit(client), timings.round_trip_ms)));
   timings.commit_ms_max = Math.max(timings.commit_ms_max, slowest);
-  // Leadership goes back, because the operator may have chosen the leader.
+  // Transfer leadership back, in case the operator chose that leader deliberately.
   await client.cluster.transferLeadership(leader ?? undefined);
   return `${timings.transfer_ms} ms until the new leader's first commit; its slowest commit took ${slowest} ms`;
 }
@@ -82,9 +87,11 @@ async function waking({ client, options, timings }: Measuring): Promise<string> 
       return "not measured: the cluster didn't become idle, either because it has work or because of SLEEP_AFTER_MS";
     await sleep(POLL_MS);
   }
-  // Even a request that wakes nothing would keep the objects in memory.
+  // Send nothing while we wait. Even a request that doesn't wake the cluster would keep its Durable Objects
+  // in memory.
   await sleep(options.idle * 1_000);
-  // The router answers this request alone. It reopens the connection, whose time must not count as waking.
+  // Reopen the connection with a request that only the router handles, so that connecting doesn't count as
+  // wake-up time.
   await client.service();
   timings.waking_ms = await timed(() => commit(client), timings.round_trip_ms);
   return `${timings.waking_ms} ms for the first commit after ${options.idle} idle seconds`;

@@ -1,6 +1,7 @@
 /**
- * An input is bare, or a request with the inputs in `input`. This finds a mixture of both: a field of the request among the inputs
- * would go to the prover and check nothing, and an input beside `input` would be dropped.
+ * Detects inputs that mix the two accepted forms: bare circuit inputs, or a request that wraps them in
+ * `input`. A task option among bare inputs would just be passed to the prover, and a circuit input next to
+ * `input` would be dropped.
  */
 import * as z from "zod";
 import { UsageProblem } from "../../process/problem.ts";
@@ -19,7 +20,10 @@ const named = z.array(z.object({ name: z.string() })).catch([]);
 const isObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber);
 
-/** The cluster knows all parameters of a Noir program, but only the public signals of other circuits. */
+/**
+ * Returns the input names that the cluster knows: all parameters of a Noir program, but only the public
+ * signals of other circuits.
+ */
 function knownInputs(circuit: object): readonly string[] {
   const { signals, abi } = circuit as {
     readonly signals?: unknown;
@@ -28,7 +32,10 @@ function knownInputs(circuit: object): readonly string[] {
   return [...named.parse(signals), ...named.parse(abi?.parameters)].map(({ name }) => rootOf(name));
 }
 
-/** Tells the field `expect` from a private input of that name: a condition names a public signal or a program's output. */
+/**
+ * Distinguishes the `expect` option from a private input with that name. The option's keys refer to public
+ * signals or a program's output.
+ */
 function isCondition(value: unknown, system: string, signals: readonly string[]): boolean {
   if (!isObject(value)) return false;
   if (system === "noir") return true;
@@ -36,14 +43,14 @@ function isCondition(value: unknown, system: string, signals: readonly string[])
   return Object.keys(value).some((name) => conditions.includes(rootOf(name)));
 }
 
-/** The option that has this name in another case, as Go writes it. */
+/** Finds the task option that matches `name` regardless of case, since Go capitalizes field names. */
 const spelt = (name: string): string | undefined =>
   OPTION_NAMES.find((option) => lettersOf(option) === lettersOf(name));
 
 const wrapped = (field: string): string => `{"input":{…},"${field}":…}`;
 
 function checkRequest(given: object, circuit: string): void {
-  // An item of a batch names its circuit.
+  // Allow a matching `circuit` field, which batch items have.
   const [other] =
     Object.entries(given).find(
       ([name, value]) =>
@@ -60,7 +67,10 @@ function checkRequest(given: object, circuit: string): void {
   );
 }
 
-/** A circuit can have a private input called `priority`, so only a field that cannot be meant as an input is refused. */
+/**
+ * Checks a bare input for task options. A circuit may have a private input called `priority`, so we throw
+ * only for fields that can't be inputs, and return warnings for the rest.
+ */
 function checkBare(given: object, system: string, known: readonly string[]): readonly string[] {
   const names = Object.keys(given);
   return Object.entries(given).flatMap(([name, value]) => {
@@ -86,8 +96,9 @@ function checkBare(given: object, system: string, known: readonly string[]): rea
 }
 
 /**
- * Returns warnings. It finds blank signals too, because the router knows no lines, and cannot read a sealed input.
- * @throws {SyntaxError} whose message continues a sentence like "The input …"
+ * Checks an input's structure, and returns warnings. We also look for blank signals here, because the router
+ * doesn't know line numbers and can't read sealed inputs.
+ * @throws {SyntaxError} With a message that completes "The input …".
  */
 export function checkInput(given: object, circuit: CircuitAnswer): readonly string[] {
   if (circuit.source === "built-in") return [];

@@ -1,6 +1,8 @@
 /**
- * `submit --each`: submits many inputs, and saves each result as it arrives. A later run leaves out the saved ones and submits the
- * others again, to which the cluster answers with the tasks that it has. Sealed tasks are found in the journal instead.
+ * `submit --each`: submits many inputs, and saves each result as it arrives.
+ *
+ * A rerun skips the inputs with saved results and resubmits the rest, which the cluster deduplicates. Sealed
+ * tasks can't be deduplicated, so we look those up in the journal.
  */
 
 import { commandLine } from "../../process/installation.ts";
@@ -36,21 +38,21 @@ import { type SealFlags, sealingOf } from "./sealing.ts";
 
 export interface EachOptions extends Target, TaskFlags, SealFlags {
   readonly circuit: string;
-  /** A file with one input on each line, a JSON list, or a folder. */
+  /** A JSON Lines file, a file with a JSON array, or a directory. */
   readonly each: string;
   /** With `--as-file`, all tasks share this input: JSON, `@file` or `-`. */
   readonly input?: string | undefined;
-  /** The folder for the results is required with `wait`. */
+  /** The directory for results. Required if `wait` is set. */
   readonly out?: string;
   readonly wait: boolean;
   readonly json: boolean;
-  /** Without a timeout, the run waits as long as it takes. */
+  /** The time limit for the entire run, or undefined to wait indefinitely. */
   readonly timeout_ms: number | undefined;
 }
 
 interface Failure {
   readonly input: string;
-  /** An input that the cluster has refused has no task. */
+  /** Omitted if the input was rejected before a task was created. */
   readonly task_id?: string;
   readonly error: string;
 }
@@ -68,16 +70,16 @@ interface RunParts {
   readonly signal: AbortSignal;
 }
 
-/** So many submissions are enough for the leader to write several together. */
+/** Enough concurrent submissions for the leader to batch its writes. */
 const SUBMISSIONS_AT_ONCE = 8;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 const GOES_ON = "Any tasks that were already submitted keep running. Rerun the same command to resume.";
 const FAULT_CHECK_MS = { first_ms: 2_000, max_ms: 10_000 };
-/** The files of an erased input leave the store within this time. */
+/** How long it can take for an erased input's files to be deleted from the store. */
 const ERASURE_MS = 20_000;
 const PAUSE_MS = { first_ms: 250, max_ms: 10_000 };
 
-/** Has at most `limit` calls under way, and yields each result as it comes. */
+/** Maps over `items` with at most `limit` calls in flight, and yields the results in completion order. */
 async function* mapAhead<Item, Result>(
   items: AsyncIterable<Item>,
   limit: number,
@@ -108,7 +110,7 @@ async function* mapAhead<Item, Result>(
   yield* downTo(0);
 }
 
-/** A name that is too long loses its beginning, because the names of one run differ at their ends. */
+/** Truncates a label to fit a task name. We keep the end, which is where the names in a run differ. */
 function fitting(label: string): string {
   const characters = [...label];
   return characters.length > NAME_CHARACTERS_MAX
@@ -125,17 +127,20 @@ function rejectionOf({ errors, message }: ClientError, flags: TaskFlags): string
 
 class Run {
   failures: Failure[] = [];
-  /** Inputs whose result this run has saved; without waiting, those that it has submitted. */
+  /** The number of results that this run has saved or, with `--no-wait`, inputs that it has submitted. */
   succeeded = 0;
   report: (state: string) => void = () => undefined;
   note: (line: string) => void = () => undefined;
   readonly #parts: RunParts;
-  /** The inputs that wait for a result, by task. Equal inputs share a task. */
+  /** The inputs that are waiting for a result, keyed by task ID. Identical inputs share a task. */
   readonly #awaited = new Map<string, Awaited[]>();
   readonly #noted = new Set<string>();
   readonly #began = Date.now();
   #pace = { tasks: 0, ms: 0 };
-  /** The inputs of the tasks that have ended without a result, and when they did. Somebody may retry them during the run. */
+  /**
+   * The inputs and finish times of unsuccessful tasks. We keep them because someone may retry a task during
+   * the run.
+   */
   readonly #failed = new Map<
     string,
     { readonly inputs: readonly Awaited[]; readonly at: string | undefined }
@@ -144,7 +149,7 @@ class Run {
   #sent_bytes = 0;
   #repair: string | undefined;
   #last_progress_at = 0;
-  /** Uploads and submissions that are under way. */
+  /** The number of uploads and submissions in flight. */
   #calls = 0;
   #names_tasks: boolean;
 
@@ -190,7 +195,10 @@ class Run {
     }
   }
 
-  /** The tasks of a broken prover do not end, so the run would only show a time that never comes. */
+  /**
+   * Polls for signs of a broken prover. Its tasks never finish, so the run would otherwise show only a
+   * misleading time estimate.
+   */
   async #watchFaults(signal: AbortSignal): Promise<void> {
     const { client, circuit } = this.#parts;
     for (let checks = 0; ; checks++) {
@@ -204,14 +212,17 @@ class Run {
       const fault = task?.waiting?.fault && { error: task.error };
       if (fault)
         this.#noteOnce("fault", `${task.waiting?.reason} Last error: ${headline(fault.error ?? "")}`);
-      // A tenant sees only its own tasks.
+      // Fall back to the task's own fault, because a tenant can't see the circuit overview.
       const repair = overview?.circuits === undefined ? fault : overview.circuits[circuit.name]?.repair;
       this.#repair = repair && (repair.error ?? "");
       if (this.#repair !== undefined) this.#show();
     }
   }
 
-  /** Waits until the tasks have ended. Returns the number of those that have not ended just as this run knew. */
+  /**
+   * Waits for the tasks to finish, and saves their results. Returns the number of outcomes that this run
+   * hadn't seen before.
+   */
   async #saveAll(task_ids: Iterable<string> | AsyncIterable<string>, results: ResultFolder): Promise<number> {
     const { client, signal } = this.#parts;
     const options = { signal, retry_for_ms: Number.POSITIVE_INFINITY };
@@ -243,7 +254,7 @@ class Run {
     return news;
   }
 
-  /** Returns why the input has no result. */
+  /** Saves a task's result, or returns the reason why there is none. */
   async #save(task: EndedTask, input: Awaited, results: ResultFolder): Promise<string | undefined> {
     const { client, flags } = this.#parts;
     if (task.status === "not-found") return "the cluster no longer has the task";
@@ -272,7 +283,7 @@ class Run {
     this.#sent_bytes = this.#parts.plan.bytes;
   }
 
-  /** Returns the id of the task, or undefined if the input is refused. */
+  /** Submits one input. Returns the task's ID, or undefined if the input was rejected. */
   async #submit({ given, ...input }: Input): Promise<string | undefined> {
     let counted = 0;
     const onBytes = (bytes: number): void => {
@@ -330,14 +341,17 @@ class Run {
       );
     if (journal !== undefined) return journal.taskOf(digest, { prepare, send, isAlive });
     return send(await prepare()).catch((error: unknown) => {
-      // With --after, an older cluster refuses the fields that it does not know.
+      // With --after, older clusters reject unknown fields, so retry without the task's name.
       if (!(name && error instanceof ClientError && error.message.startsWith("name is unknown"))) throw error;
       this.#names_tasks = false;
       return this.#taskOf(input, onBytes);
     });
   }
 
-  /** Waits out a full backlog or an outage, and a full store while the tasks of this run, also those still uploading, may free it. */
+  /**
+   * Retries `call` through outages and a full backlog. Also retries on a full file store, as long as this
+   * run's tasks, including those still uploading, might free up space.
+   */
   async #persist<Result>(call: () => Promise<Result>): Promise<Result> {
     for (let failures = 0; ; failures++) {
       try {
@@ -370,7 +384,10 @@ class Run {
   }
 }
 
-/** Prints advice later if no worker proves the circuit. Returns the function that cancels this. */
+/**
+ * Prints advice if the circuit is paused or, after a delay, has no worker. Returns a function that cancels
+ * the delayed check.
+ */
 function adviseOnWaiting(client: Client, circuit: CircuitAnswer, note: (line: string) => void): () => void {
   if (circuit.paused)
     note(
@@ -443,7 +460,7 @@ export async function submitEach(options: EachOptions): Promise<void> {
     if (!wait || results === undefined) return run.submitAll();
     return run.proveAll(results).finally(adviseOnWaiting(client, circuit, note));
   });
-  // Results and journal survive an end at any moment, so the command says its last words and ends by the signal.
+  // The results and the journal are crash-safe, so just print a summary and re-raise the signal.
   const interrupted = (signal: NodeJS.Signals): void => {
     run.note(`The run was interrupted. ${GOES_ON}`);
     run.note(cancelAdvice(options));

@@ -1,15 +1,15 @@
-/** The files of a folder that `submit --each` takes. */
+/** Lists and hashes the files in a directory passed to `submit --each`. */
 import { readdir, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
 import { openSource, reading } from "../circuits/source.ts";
 import { warn } from "../terminal/output.ts";
 
-/** Windows hides its own files by an attribute, and not by a dot. */
+/** Matches dotfiles and Windows system files, which are hidden by an attribute instead of a leading dot. */
 const HIDDEN = /^(\.|thumbs\.db$|desktop\.ini$)/i;
 const SKIPPED_SHOWN_MAX = 3;
 
-/** Lists the names as people count, so `block-9` comes before `block-10`. */
+/** Lists the non-hidden entries in natural order, so that `block-9` comes before `block-10`. */
 export async function visibleIn(folder: string): Promise<readonly string[]> {
   const names = await readdir(folder);
   return names.filter((name) => !HIDDEN.test(name)).sort(new Intl.Collator("en", { numeric: true }).compare);
@@ -21,7 +21,7 @@ export function warnOfSkipped(rule: string, skipped: readonly string[]): void {
   warn(`${rule}. Skipping ${skipped.slice(0, SKIPPED_SHOWN_MAX).join(", ")}${more}.`);
 }
 
-/** The file that `--as-file` gives to one task. */
+/** A file that `--as-file` attaches to a single task. */
 export interface OwnFile {
   readonly path: string;
   readonly sha256: string;
@@ -35,7 +35,10 @@ export async function versionOf(path: string): Promise<string> {
   return [ino, size, mtimeMs].join();
 }
 
-/** Reads the file, unless it is still as it was `before`. @throws {Problem} that names it */
+/**
+ * Hashes a file, or returns `before` if the file hasn't changed since then.
+ * @throws {Problem} If it can't be read.
+ */
 export async function hashed(path: string, before: OwnFile | undefined): Promise<OwnFile> {
   if (path.includes("\uFFFD") && (await stat(path).catch(() => undefined)) === undefined)
     throw new Problem(`The name of ${path} isn't valid UTF-8. Rename the file.`);

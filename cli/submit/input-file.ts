@@ -1,4 +1,7 @@
-/** Looks into the file `input` of `--file`, which the router cannot read, for what the router would find in an inline input. */
+/**
+ * Inspects a `--file input=…` file. The router can't read it, so we do the checks that it would do for an
+ * inline input.
+ */
 import { constants } from "node:buffer";
 import { readFile, stat } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -13,10 +16,13 @@ import { fieldOf, pinnedWords } from "../../src/proofs/systems/noir/values.ts";
 import { InvalidField } from "../../src/proofs/systems/system.ts";
 import { warn } from "../terminal/output.ts";
 
-/** A file is read only for warnings up to this size. */
+/** The largest file that we read just to look for blank signals. */
 const SIGNALS_BYTES_MAX = 16 * 2 ** 20;
 
-/** Returns undefined for a file that is too large or no text. A prover may have its own format, or the pool says what is wrong. */
+/**
+ * Parses a JSON or TOML file, or returns undefined if it is too large or in another format. The prover may
+ * use its own format, and if not, the pool will report the error.
+ */
 async function contentOf(path: string, bytes_max: number): Promise<unknown> {
   let text = "";
   try {
@@ -31,7 +37,7 @@ async function contentOf(path: string, bytes_max: number): Promise<unknown> {
   }
 }
 
-/** Warns of the file's blank signals, and returns the `return` that it has for a Noir program. */
+/** Warns about blank signals in the file. For a Noir program, returns the file's `return` value instead. */
 export async function examineInputFile(path: string | undefined, circuit: CircuitAnswer): Promise<unknown> {
   if (path === undefined || circuit.source === "built-in") return undefined;
   if (circuit.system === "noir") return fieldOf(await contentOf(path, constants.MAX_STRING_LENGTH), RETURN);
@@ -40,7 +46,10 @@ export async function examineInputFile(path: string | undefined, circuit: Circui
   return undefined;
 }
 
-/** Repeats the file's `return` in the input, which makes it a part of the statement. @throws {InvalidField} */
+/**
+ * Copies the file's `return` value into the inline input, so that it becomes part of the statement.
+ * @throws {InvalidField} If the input has a different value.
+ */
 export function withReturn(input: unknown, returned: unknown, abi: Abi): object {
   const own = fieldOf(input, RETURN) ?? returned;
   const words = (value: unknown, place: string) => pinnedWords(abi, { [RETURN]: value }, place);

@@ -1,4 +1,6 @@
-/** The inputs of `submit --each`: the lines of a file, the items of a JSON list, or the files of a folder. Only one is in memory at a time. */
+/**
+ * Streams the inputs for `submit --each`, one at a time, from a file's lines, a JSON array or a directory.
+ */
 import { createReadStream } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -8,21 +10,27 @@ import { shellWord } from "../terminal/output.ts";
 import { visibleIn, warnOfSkipped } from "./folder.ts";
 
 export interface Unparsed {
-  /** The name of its result: the number of the line or item, or the name of the file, without `.json` or `.toml` if it is parsed. */
+  /**
+   * The name under which the result is saved: the line or item number, or the file name. Parsed files lose
+   * their `.json` or `.toml` extension.
+   */
   readonly name: string;
-  /** The name of its task: `inputs.jsonl:7` or the name of its file, without a folder. */
+  /** The task's display name: `inputs.jsonl:7`, or the file's base name. */
   readonly label: string;
-  /** Names the input in messages, as `inputs.jsonl:7` or as the path of its file. */
+  /** The input's location for messages: `inputs.jsonl:7`, or the file's path. */
   readonly place: string;
-  /** A file of `--as-file` has none, because it is uploaded as it is. */
+  /** The raw input. Omitted with `--as-file`, where the file is uploaded without parsing. */
   readonly content?: Uint8Array | string;
 }
 
-/** Each call reads the inputs from the beginning. */
+/** A function that iterates over the inputs, starting from the beginning on each call. */
 export type InputSet = () => AsyncGenerator<Unparsed>;
 
 const INPUT_FILE = /\.(json|toml)$/i;
-/** A request has at most 1 MiB, but a file may have many more spaces. */
+/**
+ * The size limit for a raw input. Requests are limited to 1 MiB, but a file may contain a lot of extra
+ * whitespace.
+ */
 const INPUT_BYTES_MAX = 16 * 2 ** 20;
 
 const tooLarge = (place: string): Problem =>
@@ -51,7 +59,10 @@ async function* textOf(path: string): AsyncGenerator<string> {
   yield decode(undefined);
 }
 
-/** Node's `readline` would also end a line at U+2028, which JSON allows in a string. */
+/**
+ * Yields one input per line. We avoid `readline`, which also splits at U+2028, a character that JSON allows
+ * in strings.
+ */
 async function* linesOf(path: string): AsyncGenerator<Unparsed> {
   let rest = "";
   let number = 0;
@@ -63,7 +74,7 @@ async function* linesOf(path: string): AsyncGenerator<Unparsed> {
     }
   }
   for await (const text of textOf(path)) {
-    // A carriage return at the end may be the first half of a line break.
+    // LINE_BREAK doesn't match a trailing CR, which may be the first half of a CRLF.
     const lines = (rest + text).split(LINE_BREAK);
     rest = lines.pop() ?? "";
     yield* take(lines);
@@ -72,7 +83,10 @@ async function* linesOf(path: string): AsyncGenerator<Unparsed> {
   yield* take([rest]);
 }
 
-/** Cuts a JSON list at its commas, because it can be too large to parse at once. Each item is parsed later. */
+/**
+ * Splits a JSON array at its top-level commas, because it may be too large to parse in one piece. Each item
+ * is parsed later.
+ */
 async function* itemsOf(path: string): AsyncGenerator<Unparsed> {
   const at = { level: 0, line: 1, items: 0, in_string: false, escaped: false, closed: false };
   let content = "";
@@ -105,7 +119,10 @@ async function* itemsOf(path: string): AsyncGenerator<Unparsed> {
     );
 }
 
-/** The first line shows the form of the file. One that has no inputs is refused in one sentence, and not line by line. */
+/**
+ * Detects the file's format from its first line, so that an unsupported format produces one error instead of
+ * one per line.
+ */
 async function inputsIn(path: string): Promise<InputSet> {
   let start = "";
   for await (const text of textOf(path)) {
@@ -155,7 +172,7 @@ async function filesIn(folder: string): Promise<InputSet> {
 async function anyFilesIn(folder: string): Promise<InputSet> {
   const [files, skipped]: [string[], string[]] = [[], []];
   for (const name of await visibleIn(folder)) {
-    // A link that leads nowhere stays among the inputs, so that it is reported as a mistake.
+    // Keep dangling symlinks as inputs, so that they are reported as errors.
     const found = await stat(join(folder, name)).catch(() => undefined);
     (found?.isFile() === false ? skipped : files).push(name);
   }

@@ -1,6 +1,7 @@
 /**
- * What `submit --each --seal` has sent. Sealing is random, so the cluster cannot know an input again, and a later run would have it
- * proved twice. The journal has a file for each input: first its sealed body, and then the id of its task.
+ * Records what `submit --each --seal` has submitted. Encryption is randomized, so the cluster can't
+ * deduplicate sealed inputs, and a rerun would prove them again. The journal has one file per input, which
+ * holds the sealed request until we replace it with the task's ID.
  */
 
 import { readFile, rename, writeFile } from "node:fs/promises";
@@ -15,7 +16,7 @@ import type { Sealing } from "../../src/client/sealed.ts";
 import { canonicalJson, sha256Hex } from "../../src/router/compute/digest.ts";
 import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
 
-/** These refusals concern one input. Any other refusal would also meet all inputs that follow. */
+/** Error codes that are specific to one input. Any other rejection would affect the remaining inputs too. */
 export const INPUT_REFUSALS: readonly string[] = ["invalid-request", "too-large", "file-not-found"];
 
 export interface Sent {
@@ -26,9 +27,9 @@ export interface Sent {
 type Entry = Sent | { readonly task_id: string };
 
 export interface Submitting {
-  /** Seals the input anew. */
+  /** Seals the input and builds a new request. */
   prepare(): Promise<Sent>;
-  /** Returns the id of the task. */
+  /** Submits the request, and returns the task's ID. */
   send(request: Sent): Promise<string>;
   /** Whether the task has a result or can still get one. */
   isAlive(task_id: string): Promise<boolean>;
@@ -37,7 +38,9 @@ export interface Submitting {
 export class Journal {
   readonly #folder: string;
   readonly #sealing: Sealing;
-  /** Equal inputs share a task, also when they come at the same time. */
+  /**
+   * In-flight submissions by digest, so that identical inputs share a task even when submitted concurrently.
+   */
   readonly #under_way = new Map<string, Promise<string>>();
 
   constructor(folder: string, sealing: Sealing) {
@@ -45,7 +48,7 @@ export class Journal {
     this.#sealing = sealing;
   }
 
-  /** The task of the input with this digest: that of an earlier run, or a new one. */
+  /** Returns the task ID for the input with this digest, reusing an earlier run's task if possible. */
   taskOf(digest: string, submitting: Submitting): Promise<string> {
     const task_id =
       this.#under_way.get(digest) ??
@@ -55,7 +58,8 @@ export class Journal {
   }
 
   async #continue(digest: string, { prepare, send, isAlive }: Submitting): Promise<string> {
-    // With another key, the earlier task may never be proved, or its result never be opened.
+    // Include the recipients in the name. A task sealed to other keys might never be proved, or we might be
+    // unable to decrypt its result.
     const path = join(this.#folder, `${await sha256Hex(canonicalJson([digest, this.#sealing]))}.sealed`);
     const sendAndNote = async (request: Sent): Promise<string> => {
       const task_id = await send(request);
@@ -72,7 +76,10 @@ export class Journal {
   }
 }
 
-/** Ignores the refusal of an earlier body, whose files may be gone or whose options may have been wrong. */
+/**
+ * Ignores the rejection of an earlier run's request, whose files may be gone or whose options may have been
+ * wrong.
+ */
 function unlessRefused(error: unknown): undefined {
   if (!(error instanceof ClientError && INPUT_REFUSALS.includes(error.code))) throw error;
 }

@@ -13,7 +13,10 @@ export interface InputOptions extends Target, TaskFlags, SealFlags {
   readonly input: string;
 }
 
-/** @param given the input that `options.input` stands for */
+/**
+ * Checks and submits a single input.
+ * @param given The parsed form of `options.input`.
+ */
 export async function submitInput(client: Client, given: object, options: InputOptions): Promise<Submission> {
   const circuit = await client.circuits.get(options.circuit);
   checkArgument(given, circuit);

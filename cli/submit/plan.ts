@@ -1,4 +1,4 @@
-/** What `submit --each` has to do. Every input is checked before the first is submitted. */
+/** Plans a `submit --each` run. All inputs are validated before the first one is submitted. */
 
 import { tmpdir } from "node:os";
 import { Problem } from "../../process/problem.ts";
@@ -17,7 +17,7 @@ import type { ResultFolder } from "./result-folder.ts";
 
 export interface Input extends Omit<Unparsed, "content"> {
   readonly given: object;
-  /** A hash of everything that decides the input's result. */
+  /** A hash of everything that determines the input's result. */
   readonly digest: string;
   readonly own?: OwnFile | undefined;
 }
@@ -26,11 +26,14 @@ export interface Plan {
   readonly total: number;
   /** The number of inputs whose result an earlier run has saved. */
   readonly saved: number;
-  /** The size of the other inputs' files, with `--as-file`. */
+  /** With `--as-file`, the total size of the files that remain to be submitted. */
   readonly bytes: number;
-  /** SHA-256 of each file of `--file`, by its name. */
+  /** The SHA-256 of each `--file`, keyed by name. */
   readonly hashes: Readonly<Record<string, string>>;
-  /** Reads the other inputs again. A file of `--as-file` that has gone meanwhile is a mistake that stops no other. */
+  /**
+   * Rereads the inputs that have no saved result. With `--as-file`, a file that has disappeared is reported
+   * to the callback and skipped.
+   */
   remaining(onMistake: (place: string, mistake: string) => void): AsyncGenerator<Input>;
 }
 
@@ -38,9 +41,9 @@ interface PlanOptions {
   readonly each: string;
   readonly circuit: CircuitAnswer;
   readonly file: NamedPaths | undefined;
-  /** With `--as-file`: the name that a file has in its task, and the input that all tasks share. */
+  /** With `--as-file`, the name under which each file is attached, and the input that all tasks share. */
   readonly as_file?: { readonly name: string; readonly input: object } | undefined;
-  /** The parents that `--after` names. */
+  /** The parent tasks from `--after`. */
   readonly parents?: object | undefined;
   readonly results: ResultFolder | undefined;
 }
@@ -50,7 +53,7 @@ type Finding = Input | "saved" | { readonly mistake: string };
 const MISTAKES_SHOWN_MAX = 10;
 const PLACES_SHOWN_MAX = 5;
 
-/** Each warning is shown once, with the first places that cause it. */
+/** Collects warnings, and prints each once with the first few locations that triggered it. */
 class PlacedWarnings {
   readonly #found = new Map<string, { readonly places: string[]; count: number }>();
 

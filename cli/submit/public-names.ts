@@ -1,6 +1,7 @@
 /**
- * Which inputs of a sealed task are sent in the clear. The names come from this machine, because a cluster that chose them could ask
- * for every secret. What the cluster says about the circuit can only stop a submission.
+ * Determines which inputs of a sealed task are sent unencrypted. The names must come from this machine,
+ * because a malicious cluster could otherwise request every secret. The cluster's description of the circuit
+ * can block a submission, but never reveal more.
  */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -18,7 +19,7 @@ const parameters = z.array(z.object({ name: z.string(), visibility: z.string() }
 const inputsAmong = (all: z.output<typeof signals>): readonly string[] =>
   all.filter(({ from }) => from === "input").map(({ name }) => name);
 
-/** A compiled Noir program, or the definition of a circuit. */
+/** Extracts the public input names from a compiled Noir program or a circuit definition. */
 const described = z.union([
   z
     .object({ abi: z.object({ parameters }) })
@@ -35,7 +36,7 @@ async function namesIn(path: string): Promise<readonly string[]> {
     const text = decodeText(await readFile(path));
     if (!/\.circom$/i.test(path)) {
       const content = parseJson(text);
-      // noir_wasm puts the program into a field.
+      // noir_wasm nests its output under `program`.
       return described.safeParse(content).data ?? described.safeParse(Object(content).program).data;
     }
     const code = text.replaceAll(/\/\/.*|\/\*[\s\S]*?\*\//g, " ");
@@ -50,7 +51,10 @@ async function namesIn(path: string): Promise<readonly string[]> {
 
 const withoutIndexes = (name: string): string => `${name}.`.replaceAll(/\[\d+\]/g, "");
 
-/** Replaces the name of a structure by those of its public fields. With this, the cluster can only keep more in the envelope. */
+/**
+ * Replaces each struct's name with those of its public fields. Trusting the cluster here is safe, because it
+ * can only cause more to be encrypted.
+ */
 export function narrowed(names: readonly string[], circuit: RegisteredCircuit): readonly string[] {
   const inputs = inputsAmong(circuit.signals ?? []);
   return names.flatMap((name) => {
@@ -59,7 +63,10 @@ export function narrowed(names: readonly string[], circuit: RegisteredCircuit): 
   });
 }
 
-/** @param flag the value of `--public`: names, or `@file` */
+/**
+ * Returns the names of the public inputs, after checking them against the registered circuit.
+ * @param flag The value of `--public`: a list of names, or `@file`.
+ */
 export async function publicNames(
   name: string,
   circuit: RegisteredCircuit,

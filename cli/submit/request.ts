@@ -1,4 +1,4 @@
-/** Makes the body of one request from an input and the flags of `submit`. */
+/** Builds a task's request body from an input and the `submit` flags. */
 
 import type { Command } from "commander";
 import { Problem, UsageProblem } from "../../process/problem.ts";
@@ -25,19 +25,19 @@ import { warn } from "../terminal/output.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** {@link withTaskFlags} adds these flags. */
+/** The flags that {@link withTaskFlags} adds. */
 export interface TaskFlags {
   readonly name?: string;
   readonly file?: NamedPaths;
-  /** With `--each`: the name that each file of the folder has in its task. */
+  /** With `--each`, the name under which each file is attached to its task. */
   readonly asFile?: string;
-  /** The ids or short ids of the parents, by name. */
+  /** The full or short IDs of the parent tasks, keyed by name. */
   readonly after?: Labels;
   readonly requires?: Labels;
   readonly tag?: readonly string[];
   readonly priority?: number;
   readonly maxAttempts?: number;
-  /** The time limit is in seconds, like `delay`. */
+  /** The time limit per attempt. Like `delay`, it is in seconds. */
   readonly maxRuntime?: number;
   readonly delay?: number;
   readonly deadline?: string;
@@ -47,15 +47,15 @@ export interface RequestParts {
   readonly client: Client;
   readonly circuit: CircuitAnswer;
   readonly flags: TaskFlags;
-  /** Where the input is from: the argument of `submit`, or a place in `--each`. */
+  /** The input's source: the argument to `submit`, or its location within `--each`. */
   readonly place: string;
   /** The task's name, unless the input gives one. */
   readonly name?: string | undefined;
-  /** The `return` in the file `input` of a Noir program. */
+  /** For a Noir program, the `return` value from the `input` file. */
   readonly returned: unknown;
-  /** If the task is sealed, `upload` must upload sealed files. */
+  /** The encryption settings for a sealed task. If set, `upload` must encrypt the files. */
   readonly sealing: Sealing | undefined;
-  /** Uploads the files of `--file`. The cluster holds a file for one task, so each request calls it. */
+  /** Uploads the `--file` files. Called for every request, because each task needs its own hold on them. */
   readonly upload: (paths: NamedPaths) => Promise<Readonly<Record<string, StoredFile>>>;
 }
 
@@ -105,7 +105,10 @@ async function withWholeIds(client: Client, parents: Labels): Promise<Labels> {
   return whole;
 }
 
-/** Refuses at once what the cluster would refuse after a long upload, or for each of many inputs. */
+/**
+ * Validates a flag up front, so that the cluster doesn't reject it after a long upload, or once for each of
+ * many inputs.
+ */
 function checked<Value>(flag: string, field: "tags" | "deadline", value: Value): Value {
   const { error } = submissionOptions.shape[field].safeParse(value);
   if (error === undefined) return value;
@@ -165,15 +168,19 @@ export function withTaskFlags(command: Command): Command {
     );
 }
 
-/** The request that the input alone stands for. For a registered circuit, it can be bare, as circom's own tools take it. */
+/**
+ * Converts an input to a request, before flags are applied. Registered circuits also accept bare inputs, as
+ * circom's tools do.
+ */
 function submissionOf(given: object, circuit: CircuitAnswer): Readonly<Record<string, unknown>> {
   return circuit.source === "built-in" ? { ...given } : registeredSubmission(given);
 }
 
-/** The part of an input that decides its result, without the options. */
+/** Returns the parts of an input that determine its result, leaving out scheduling options. */
 export function contentOf(given: object, circuit: CircuitAnswer): object {
   const fields = Object.entries(submissionOf(given, circuit));
-  // Releases hashed a `name` beside the fields of a built-in circuit, and their results must still be found.
+  // Earlier releases included `name` in the hash for built-in circuits. Keep it, so that we still find their
+  // saved results.
   const isKept = (name: string): boolean => name === "name" && circuit.source === "built-in";
   return Object.fromEntries(fields.filter(([name]) => !SCHEDULING.includes(name) || isKept(name)));
 }
@@ -185,7 +192,9 @@ export function requireFits({ file, after, asFile }: TaskFlags, circuit: Circuit
     );
 }
 
-/** Flags replace the options of the input, but tags, parents and files are added to its own. */
+/**
+ * Applies the flags to an input. They override its options, except that tags, parents and files are merged.
+ */
 async function withFlags(
   given: object,
   { client, circuit, flags, sealing, name, upload }: RequestParts,
@@ -237,7 +246,10 @@ async function withFlags(
   };
 }
 
-/** The names that are sent in the clear. Noir's `return` is among them, but not only because the cluster calls the circuit Noir. */
+/**
+ * Returns the input names to send unencrypted. To include Noir's `return`, we need local evidence such as a
+ * TOML input, not just the cluster's claim that this is a Noir circuit.
+ */
 function clearNames(
   input: unknown,
   circuit: RegisteredCircuit,
@@ -249,7 +261,11 @@ function clearNames(
   throw new InvalidField(`input.${RETURN}`, `is a public signal, so add --public ${RETURN}`);
 }
 
-/** @throws {ClientError} `invalid-request`, as the cluster would for the input. A secret in the clear is refused before it is sent. */
+/**
+ * Builds the request body, sealing it if requested.
+ * @throws {ClientError} `invalid-request`, as the cluster would, if the input is invalid or a sealed task
+ *   would expose a private input. The task isn't sent.
+ */
 export async function requestBody(given: object, parts: RequestParts): Promise<object> {
   const { circuit, sealing, returned } = parts;
   const request = { ...(await withFlags(given, parts)) };

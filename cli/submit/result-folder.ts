@@ -1,6 +1,6 @@
 /**
- * The folder of `submit --each --out`. A result appears whole or not at all, and the folder remembers which input it belongs to, so
- * that a later run can leave it out, also after the cluster has forgotten the task.
+ * The output directory of `submit --each`. Results are written atomically, along with a hash of their input.
+ * A rerun can then skip those inputs, even after the cluster has deleted their tasks.
  */
 
 import { hash } from "node:crypto";
@@ -9,7 +9,10 @@ import { join } from "node:path";
 import { ignoreInGit } from "../../process/files/git-ignore.ts";
 import { unlessMissing } from "../../worker-sim/artifacts/eviction.ts";
 
-/** Only the user may read this folder, because the hash of a secret input confirms a guess. */
+/**
+ * The subdirectory for input hashes. Only its owner can read it, because a hash would let others confirm a
+ * guess of a private input.
+ */
 const RECORDS = ".troika-each";
 const FILE_NAME_BYTES_MAX = 255;
 
@@ -24,19 +27,22 @@ export class ResultFolder {
     return join(this.#path, name);
   }
 
-  /** The folder in which a run notes what later runs need to know. */
+  /** The path of the directory where we keep state for later runs. */
   get records(): string {
     return join(this.#path, RECORDS);
   }
 
-  /** Creates the folder, which shows before the first proof whether results can be written. */
+  /** Creates the directory up front, so that we find out before proving if it isn't writable. */
   async create(): Promise<void> {
     await mkdir(this.#path, { recursive: true });
     await mkdir(join(this.#path, RECORDS), { recursive: true, mode: 0o700 });
     ignoreInGit(this.records);
   }
 
-  /** Says what lies under this name: nothing, the result of the input with this digest, or something else. */
+  /**
+   * Checks whether `name` is unused, holds the result for the input with this digest, or contains something
+   * else.
+   */
   async contentOf(name: string, digest: string): Promise<"nothing" | "result" | "other"> {
     const found = await stat(this.pathOf(name)).catch(unlessMissing);
     if (found?.isDirectory() === false) return "other";
@@ -46,7 +52,10 @@ export class ResultFolder {
     return saved === digest ? "result" : "other";
   }
 
-  /** `write` gets the same directory again after a failure, so that a download continues. */
+  /**
+   * Saves a result atomically. After a failure, `write` receives the same temporary directory, so that it can
+   * resume a download.
+   */
   async save(
     { name, digest, task_id }: { readonly name: string; readonly digest: string; readonly task_id: string },
     write: (directory: string) => Promise<unknown>,
@@ -54,7 +63,7 @@ export class ResultFolder {
     const partial = join(this.#path, RECORDS, `${task_id}.partial`);
     await mkdir(partial, { recursive: true });
     await write(partial);
-    // After a loss of power, an empty file would pass for a result.
+    // Sync before renaming, or a power loss could leave empty files that look like a result.
     for (const written of await readdir(partial)) {
       const file = await open(join(partial, written), "r+");
       await file.sync().finally(() => file.close());

@@ -1,4 +1,4 @@
-/** Writes the result of one task, with what a verifier needs beside it. */
+/** Saves a task's result, along with the files needed to verify it. */
 
 import { mkdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -21,7 +21,7 @@ import { type IdentityFlag, identitiesOf } from "./sealing.ts";
 const asJson = (value: unknown): string | undefined =>
   value === undefined ? undefined : `${JSON.stringify(value, undefined, 2)}\n`;
 
-/** A sealed result is not for this key, or was changed. */
+/** Thrown if a sealed result can't be decrypted, because the key is wrong or the file was modified. */
 export class ResultUnopened extends Problem {}
 
 async function saveFile(
@@ -57,7 +57,10 @@ async function saveFile(
   return path;
 }
 
-/** Returns the paths of the files. A result that is a file is saved as `directory` itself if that has an extension. */
+/**
+ * Saves a task's result, and returns the paths written. For a file result, a `directory` with an extension is
+ * used as the file's path.
+ */
 export async function saveResult(
   client: Client,
   task: TaskView,
@@ -65,7 +68,7 @@ export async function saveResult(
   keys: IdentityFlag = {},
 ): Promise<readonly string[]> {
   if (task.verified !== undefined) return [await saveFile(client, task, directory, keys)];
-  // A program has no key of its own.
+  // zkVM programs don't have their own verifying key.
   const key = await client.tasks
     .proof(task.task_id, { file: "verification_key" })
     .catch(ignoring("not-available"));
@@ -83,7 +86,10 @@ export async function saveResult(
   return [...files.keys()];
 }
 
-/** Warns before a long wait that the proof won't be saved. Only a result that is a file can replace a file. */
+/**
+ * Warns before a long wait if `--out` is an existing file. That works for a file result, but a proof needs a
+ * directory.
+ */
 export async function warnIfOutIsFile(task: TaskView, out: string | undefined): Promise<void> {
   if (out === undefined || task.verified !== undefined) return;
   const existing = await stat(out).catch(() => undefined);
@@ -104,7 +110,10 @@ export function commandFor(verb: "proof" | "watch", task_id: string, flags: Resu
   return [commandLine(verb), task_id, ...repeated].join(" ");
 }
 
-/** Saves like {@link saveResult}. If the disk fails, the error says how to fetch the result again, so that nobody proves it twice. */
+/**
+ * Like {@link saveResult}, but a disk error also explains how to fetch the result again, so that the user
+ * doesn't prove it twice.
+ */
 export function saveOrExplain(
   client: Client,
   task: TaskView,

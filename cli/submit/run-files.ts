@@ -1,4 +1,6 @@
-/** The uploads of `submit --each`: the files of `--file`, which all tasks share, and the one that `--as-file` gives to each. */
+/**
+ * Uploads the files for `submit --each`: the shared ones from `--file`, and each task's own from `--as-file`.
+ */
 import { Problem } from "../../process/problem.ts";
 import { type Client, ClientError, type StoredFile, type UploadOptions } from "../../src/client/index.ts";
 import type { SealedFile } from "../../src/client/sealed.ts";
@@ -11,7 +13,7 @@ import { sealFiles } from "./sealing.ts";
 interface RunFilesParts {
   readonly client: Client;
   readonly paths: NamedPaths;
-  /** SHA-256 of each shared file, by its name. */
+  /** The SHA-256 of each shared file, keyed by name. */
   readonly hashes: Readonly<Record<string, string>>;
   readonly seals: boolean;
   readonly signal: AbortSignal;
@@ -19,12 +21,12 @@ interface RunFilesParts {
   report(state: string): void;
 }
 
-/** One input's file is gone or has changed. The other inputs go on. */
+/** Thrown if an input's file was changed or deleted during the run. The other inputs are unaffected. */
 export class FileChanged extends Problem {}
 
 export class RunFiles {
   readonly #parts: RunFilesParts;
-  /** The first task sends the bytes of the shared files, and the others wait for it. */
+  /** The first task's upload of the shared files, which the other tasks wait for. */
   #first: Promise<unknown> | undefined;
   /** The shared files are encrypted once, for all tasks of the run. */
   #sealed: Promise<Readonly<Record<string, SealedFile>>> | undefined;
@@ -57,7 +59,10 @@ export class RunFiles {
     return files;
   }
 
-  /** @param onBytes is told how many of the file's bytes the cluster has */
+  /**
+   * Uploads one task's own file, and takes a hold on it.
+   * @param onBytes Called with the number of bytes uploaded so far.
+   */
   async holdOwn(file: OwnFile, onBytes: (bytes: number) => void): Promise<StoredFile> {
     const { path, bytes, version } = file;
     const { own: sealed } = this.#parts.seals ? await unlessChanged(sealFiles({ own: path })) : {};
@@ -66,7 +71,10 @@ export class RunFiles {
     });
     return unlessChanged(uploading).finally(() => sealed?.close());
 
-    /** The result would be saved under the hash of other bytes. */
+    /**
+     * Throws if the file changed during `work`, since we would otherwise save the result under the wrong
+     * hash.
+     */
     function unlessChanged<Result>(work: Promise<Result>): Promise<Result> {
       return work.finally(async () => {
         if ((await versionOf(path).catch(() => undefined)) !== version)
@@ -86,7 +94,8 @@ export class RunFiles {
     const file = await persist<StoredFile>(() =>
       (sealed?.upload(client, options) ?? client.files.upload(path, { ...options, sha256 })).catch(
         (error) => {
-          // The same key would get the same refusal, also when there is room again.
+          // Retry with a new idempotency key. The old one would replay the `file-limit` error even after
+          // space has been freed.
           if (error instanceof ClientError && error.code === "file-limit")
             options.idempotency_key = crypto.randomUUID();
           throw error;

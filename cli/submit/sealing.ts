@@ -1,4 +1,4 @@
-/** `submit --seal`: makes the bodies of sealed tasks. */
+/** `submit --seal`: the flags and helpers for encrypting a task's input and files. */
 
 import { type Command, Option } from "commander";
 import { commandLine } from "../../process/installation.ts";
@@ -14,12 +14,12 @@ import { type NamedPaths, transfer } from "../connection/transfers.ts";
 import { reportingTo, withProgress } from "../terminal/progress.ts";
 import { publicNames } from "./public-names.ts";
 
-/** {@link withIdentity} adds this flag. */
+/** The flag that {@link withIdentity} adds. */
 export interface IdentityFlag {
   readonly identity?: string;
 }
 
-/** {@link withSealFlags} adds these flags. */
+/** The flags that {@link withSealFlags} adds. */
 export interface SealFlags extends IdentityFlag {
   readonly seal?: string;
   readonly public?: string;
@@ -56,13 +56,17 @@ export async function identitiesOf({ identity }: IdentityFlag): Promise<Identiti
   return path ? readIdentityFile("TROIKA_IDENTITY_FILE", path) : undefined;
 }
 
-/** Returns undefined for a task that is not sealed. It refuses what must not be sent before anything is sent. */
+/**
+ * Validates the sealing flags before any input is sent. Returns the encryption settings, or undefined if the
+ * task isn't sealed.
+ */
 export async function sealingOf(
   flags: SealFlags & { readonly circuit: string },
   circuit: CircuitAnswer,
 ): Promise<Sealing | undefined> {
   const { seal: recipient, resultTo, circuit: name } = flags;
-  // An empty value, as from a variable that is not set, must not send the input in the clear.
+  // Check for undefined only. An empty value from an unset shell variable must not send the input
+  // unencrypted.
   if (recipient === undefined) {
     if ((flags.public ?? resultTo) !== undefined)
       throw new UsageProblem("--public and --result-to require --seal.");

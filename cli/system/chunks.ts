@@ -1,6 +1,7 @@
 /**
- * Moves large amounts of bytes without work for the garbage collector. V8 counts dead buffers towards the limit of its heap, so a
- * new buffer for each chunk causes a full collection every few megabytes, which costs more than the transfer.
+ * Streams large amounts of data without creating garbage. V8 counts dead buffers toward its heap limit, so
+ * allocating one per chunk triggers a full collection every few megabytes, which costs more than the
+ * transfer.
  */
 import type { FileHandle } from "node:fs/promises";
 import type { IncomingMessage } from "node:http";
@@ -8,7 +9,10 @@ import type { Writable } from "node:stream";
 
 const READ_BYTES = 2 ** 19;
 
-/** Yields a range of a file, or else all that is left of a file or a pipe. Each chunk is overwritten by the next. */
+/**
+ * Yields a range of a file or, without `start`, the rest of a file or pipe. The buffer is reused, so each
+ * chunk is valid only until the next one.
+ */
 export async function* chunksIn(
   file: FileHandle,
   start?: number,
@@ -29,7 +33,7 @@ export async function* chunksIn(
 export function pipeAndFree(body: IncomingMessage, target: Writable): void {
   const write = (chunk: Buffer<ArrayBuffer>): void => {
     const hasRoom = target.write(chunk, (error) => {
-      // A smaller chunk shares its memory with others.
+      // Free the buffer only if this chunk covers all of it. Smaller chunks share theirs.
       if (!error && chunk.length === chunk.buffer.byteLength) chunk.buffer.transfer(0);
     });
     if (!hasRoom) body.pause();

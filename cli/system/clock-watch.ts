@@ -1,6 +1,7 @@
 /**
- * After the wall clock was set back, the time of a running Durable Object stands still until the clock has caught up. Its timers
- * stop, so a follower would never notice a lost leader. workerd has no monotonic clock to find that out, but Node has.
+ * Detects backward jumps of the wall clock. After one, a running Durable Object's time freezes until the
+ * clock catches up. Its timers stop, so a follower wouldn't notice a dead leader. We check from Node, because
+ * workerd has no monotonic clock.
  */
 import { LOCAL_STEP_BACK_MS_MAX, STEP_BACK_MS_MAX } from "../../src/replica/consensus/steady-clock.ts";
 import type { KeptRunning } from "./kept-running.ts";
@@ -8,7 +9,10 @@ import type { KeptRunning } from "./kept-running.ts";
 const POLL_MS = 250;
 const READING_MS_MAX = 50;
 
-/** How far the wall clock is ahead of the monotonic one. A stall between the readings would look like a jump, so they are then repeated. */
+/**
+ * Returns the offset between the wall clock and the monotonic clock. Retries if the process stalled between
+ * the two readings, which would look like a jump.
+ */
 function offsetNow(): number {
   for (;;) {
     const began = performance.now();
@@ -17,7 +21,7 @@ function offsetNow(): number {
   }
 }
 
-/** Restarts a program that runs workerd when the wall clock goes back. */
+/** Restarts a supervised workerd whenever the wall clock jumps backward. */
 export function restartedByClock(kept: KeptRunning, { isLocal = false } = {}): KeptRunning {
   let offset = offsetNow();
   const timer = setInterval(() => {

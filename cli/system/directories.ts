@@ -7,7 +7,10 @@ function projectAround(directory: string): string | undefined {
   return dirname(directory) === directory ? undefined : projectAround(dirname(directory));
 }
 
-/** The folder with `wrangler.toml` and the local state is the clone, or the user's project in which the package is called. */
+/**
+ * The project root, which holds `wrangler.toml` and the local state. It is either Troika's clone or the
+ * user's project that we were run from.
+ */
 export const ROOT: string = PACKAGED ? (projectAround(process.cwd()) ?? process.cwd()) : INSTALLATION;
 
 /** The directory with the state of all local clusters. */

@@ -1,6 +1,8 @@
 /**
- * A lock that only those can hold who can write its folder. Each contender creates a file that names its process, and has the lock if it
- * then finds no file of another living process. So a crash leaves nothing in the way. Containers and machines do not share the lock.
+ * A directory lock that only users with write access to the directory can hold.
+ *
+ * Each contender creates a file named after its process, and wins if it then sees none from another live
+ * process. A crash therefore leaves no stale lock. The lock doesn't work across containers or machines.
  */
 import { hash, randomInt, randomUUID } from "node:crypto";
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -14,7 +16,7 @@ import { describeError } from "../../process/system-error.ts";
 import { lockOneOf } from "../../worker-sim/machine/locks.ts";
 import { asOwnerOf } from "./ownership.ts";
 
-/** Two contenders that start together both step back, so each tries again after a random pause. */
+/** The maximum random retry delay. Simultaneous contenders both back off, so the jitter breaks the tie. */
 const PAUSE_MS_MAX = 100;
 const WAIT_MS = 500;
 const READ_ONLY: readonly unknown[] = ["EACCES", "EPERM", "EROFS"];
@@ -22,7 +24,7 @@ const READ_ONLY: readonly unknown[] = ["EACCES", "EPERM", "EROFS"];
 interface FolderLock {
   readonly folder: string;
   readonly name: string;
-  /** The error's message if another process keeps the lock. */
+  /** The error message to use if another process holds the lock. */
   readonly busy: string;
   readonly wait_ms?: number;
 }
@@ -31,7 +33,7 @@ function remove(path: string): void {
   try {
     rmSync(path);
   } catch {
-    // A file that stays no longer counts when its process has ended.
+    // A leftover lock file is harmless, because it is ignored once its process has exited.
   }
 }
 
@@ -51,7 +53,7 @@ function take(folder: string, prefix: string, own: string): "taken" | "busy" | "
   return "taken";
 }
 
-/** Returns the function that releases the lock. */
+/** Acquires the lock, and returns a function that releases it. */
 async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: FolderLock): Promise<() => unknown> {
   const prefix = `.troika-${name}-lock_`;
   const own = `${prefix}${THIS_PROCESS}_${randomUUID()}`;
@@ -63,7 +65,8 @@ async function acquire({ folder, name, busy, wait_ms = WAIT_MS }: FolderLock): P
     const outcome = await asOwnerOf(folder, () => take(folder, prefix, own));
     if (outcome === "taken") return () => asOwnerOf(folder, () => remove(join(folder, own)));
     if (outcome === "read-only") {
-      // The work can still change a file that is mounted into this folder. Any local user can hold this kind of lock.
+      // A writable file may be mounted into this read-only directory, so we still need a lock. Fall back to a
+      // kind that any local user can hold.
       const id = hash("sha256", await realpath(folder).catch(() => folder));
       return lockOneOf([`${name}-${id}`], new AbortController().signal, { onWait });
     }

@@ -1,23 +1,25 @@
-/** Restarts a program that ends unexpectedly, unless this happens too often. */
+/**
+ * Supervises a child process. Restarts it when it exits unexpectedly, and gives up if that happens too often.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Guarded, type Program, startGuarded } from "../../process/guarded.ts";
 import { Problem } from "../../process/problem.ts";
 
-/** After this number of restarts within the window, the launcher gives up. */
+/** The supervisor gives up after this many restarts within the window. */
 const RESTARTS_MAX = 5;
 const RESTART_WINDOW_MS = 60_000;
 const RESTART_PAUSE_MS = 500;
 
 export interface KeptRunning {
-  /** Rejects with a {@link Problem} when the program ended too often; stays pending otherwise. */
+  /** Rejects with a {@link Problem} if the program exits too often. Never resolves. */
   readonly failed: Promise<never>;
   /** Aborted by `end` and `kill`. */
   readonly ending: AbortSignal;
-  /** Ends the program's tree of processes, to start it again. */
+  /** Stops the program's process tree and starts it again. */
   restart(reason: string): void;
-  /** Ends the program's tree of processes for good. */
+  /** Permanently stops the program's process tree, and waits for it to exit. */
   end(): Promise<void>;
-  /** Kills the program's tree of processes for good, and does not wait for them to end. */
+  /** Kills the program's process tree without waiting or restarting it. */
   kill(): void;
 }
 
@@ -27,7 +29,7 @@ export interface KeptRunningOptions {
   readonly program: Program;
   /** Connects the output of each new process. */
   readonly attach: (process: Guarded) => void;
-  /** Prints a line at the terminal. */
+  /** Prints a line to the terminal. */
   readonly say: (line: string) => void;
 }
 
@@ -60,7 +62,7 @@ export function keepRunning({ title, program, attach, say }: KeptRunningOptions)
         say(`${title} ${cause} and is being restarted`);
         await sleep(RESTART_PAUSE_MS);
       }
-      // The launcher may have begun to stop during the pause.
+      // Check again, because shutdown may have begun during the delay.
       if (over.signal.aborted) return new Promise<never>(() => {});
       current = launch();
     }

@@ -1,6 +1,7 @@
 /**
- * Keeps a service from using root's rights. A service can replace any entry of its directory with a link at any moment, so checking
- * for links does not help. Root therefore takes the service's identity for as long as it works in that directory.
+ * Prevents a service from escalating its privileges through commands that run as root. A service can replace
+ * any entry in its directory with a symlink at any time, so checking for links would be racy. Instead, root
+ * switches to the service's user while working in that directory.
  */
 import { existsSync, lstatSync, readlinkSync, type Stats, statSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
@@ -9,7 +10,7 @@ import { PATHS } from "./paths.ts";
 
 /** `useradd --system` chooses ids below this one. */
 const FIRST_PERSON_UID = 1_000;
-/** Lower ids belong to groups of people, such as `staff` and `users`. */
+/** GIDs below this are for groups of human users, such as `staff` and `users`. */
 const FIRST_SERVICE_GID = 101;
 export const NO_GROUP = 65_534;
 const LINKS_MAX = 40;
@@ -21,7 +22,7 @@ interface Entry {
   readonly isTarget: boolean;
 }
 
-/** Yields each existing folder, link and file that the kernel passes on its way to `target`. */
+/** Yields each existing directory, symlink and file that the kernel traverses to resolve `target`. */
 export function* entriesTo(target: string, links = 0): Generator<Entry> {
   if (links > LINKS_MAX)
     throw new Problem(`${target} has too many levels of symbolic links. Check it for a loop.`);
@@ -48,13 +49,19 @@ function isWritableByService({ mode, gid }: Stats): boolean {
   return gid < FIRST_PERSON_UID || gid === statSync(PATHS.host, { throwIfNoEntry: false })?.gid;
 }
 
-/** In a container, root may be the only user, even if another id owns its volume or can write it. */
+/**
+ * Whether we are root on a machine with other users to guard against. In a container, root may be the only
+ * user, even if another UID owns or can write to its volume.
+ */
 export function isRootAmongOthers(): boolean {
   if (process.platform !== "linux" || process.geteuid?.() !== 0) return false;
   return process.env.SUDO_UID !== undefined || existsSync(PATHS.hosts);
 }
 
-/** Whether root must ignore `path`, because someone else than the caller of sudo has put it there, or still could. */
+/**
+ * Whether root must ignore `path`, because someone other than root or the sudo user created it, or still
+ * could.
+ */
 export function isForeignToRoot(path: string): boolean {
   if (!isRootAmongOthers()) return false;
   const own = [0, Number(process.env.SUDO_UID)];
@@ -68,15 +75,15 @@ function unreliable(path: string, open: Entry): Problem {
 }
 
 /**
- * If this process is root, returns the first entry on the way to `path` that belongs to a service.
- * @throws {Problem} if there is none, but a service could put one there after this check
+ * When running as root, returns the stats of the first component of `path` that a service owns.
+ * @throws {Problem} If there is none, but a service could create one after this check.
  */
 export function serviceEntryTo(path: string): Stats | undefined {
   if (process.platform !== "linux" || process.geteuid?.() !== 0) return undefined;
   const entries = [...entriesTo(path)];
   const owner = entries.find(({ stats }) => isService(stats.uid))?.stats;
   if (owner !== undefined || !isRootAmongOthers()) return owner;
-  // In a folder like /tmp, a service can only add an entry that is missing.
+  // In a sticky directory such as /tmp, a service can't replace entries, but it can create a missing one.
   const unfinished = entries.at(-1)?.isTarget ? -1 : entries.length - 1;
   const open = entries.find(
     ({ stats }, at) =>
@@ -86,7 +93,10 @@ export function serviceEntryTo(path: string): Stats | undefined {
   return undefined;
 }
 
-/** This is for commands that start other programs, which could take root's rights back from {@link asOwnerOf}. */
+/**
+ * Throws if we are root and a service controls `folder`. Use this for commands that spawn other programs,
+ * which could regain root privileges under {@link asOwnerOf}.
+ */
 export function refuseRootIn(folder: string): void {
   if (!isRootAmongOthers()) return;
   const owner = serviceEntryTo(folder);
@@ -97,8 +107,8 @@ export function refuseRootIn(folder: string): void {
 }
 
 /**
- * If this process is root and a service controls `path`, runs `action` as that service's user. The identity is that of the whole process,
- * so nothing else may run meanwhile.
+ * Runs `action`, as the service's user if we are root and a service controls `path`. This changes the entire
+ * process's effective user, so nothing else may run concurrently.
  */
 export async function asOwnerOf<Result>(
   path: string,
@@ -120,12 +130,12 @@ export async function asOwnerOf<Result>(
   }
 }
 
-/** @throws {Problem} if a service could change what root finds at `path` */
+/** Throws a {@link Problem} if a service could modify or replace `path`. */
 export function requireProtected(path: string): void {
   const entries = [...entriesTo(path)];
   const open = entries.find(({ stats }, at) => {
     if (isService(stats.uid)) return true;
-    // In a folder like /tmp, only its owner can replace an entry that exists.
+    // In a sticky directory such as /tmp, only an entry's owner can replace it.
     if (stats.isSymbolicLink() || (stats.mode & STICKY && at < entries.length - 1)) return false;
     return isWritableByService(stats);
   });

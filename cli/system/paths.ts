@@ -1,7 +1,10 @@
 /** Where an installation keeps its files. */
 import { join } from "node:path";
 
-/** @param root tests install into a folder */
+/**
+ * Returns an installation's paths.
+ * @param root The file system root. Tests pass a temporary directory.
+ */
 export function pathsIn(root: string) {
   const etc = join(root, "etc/troika");
   return {
@@ -9,7 +12,7 @@ export function pathsIn(root: string) {
     host: join(root, "var/lib/troika"),
     variables: join(root, "var/lib/troika/variables.json"),
     etc,
-    /** The folder of `hosts init`, with the certificate authority. */
+    /** Root's `hosts init` directory, which includes the CA. */
     hosts: join(etc, "hosts"),
     authority: join(etc, "hosts/authority"),
     /** The credentials of root's commands. */
@@ -20,7 +23,10 @@ export function pathsIn(root: string) {
     pool: join(etc, "pool"),
     poolSettings: join(etc, "pool.env"),
     units: join(root, "etc/systemd/system"),
-    /** The services' own copy of Node. Outside a folder `bin`, SELinux would label it as a library. Units of 0.7.0 name ../node, which therefore stays. */
+    /**
+     * The services' own copy of Node. It must be in a `bin` directory, or SELinux would label it as a
+     * library. We leave the old ../node in place, because units from 0.7.0 refer to it.
+     */
     node: join(root, "usr/local/lib/troika/bin/node"),
   } as const;
 }
@@ -34,7 +40,10 @@ export const PATHS: Paths = pathsIn("/");
  */
 export const SERVED_CERTIFICATE = { key: "run/served.key", certificate: "run/served.pem" } as const;
 
-/** Returns the paths of the installation in which this is the token file of root (or of the backup job), if there is one. */
+/**
+ * Returns an installation's paths if `token_file` is its token for `holder` (root or the backup job), and
+ * otherwise undefined.
+ */
 export function installationOf(token_file = "", holder: "admin" | "job" = "admin"): Paths | undefined {
   const paths = pathsIn(join(token_file, "../../../.."));
   return token_file === join(paths[holder], "token") ? paths : undefined;

@@ -10,7 +10,10 @@ const CONNECT_TIMEOUT_MS = 1_000;
 
 export type PortState = "free" | "in-use" | "forbidden" | "no-such-address";
 
-/** @param host `*` stands for all addresses of this machine */
+/**
+ * Checks a port by trying to bind it.
+ * @param host The address to bind, or `*` for all interfaces.
+ */
 export function portState(port: number, host = LOOPBACK): Promise<PortState> {
   return new Promise((resolve, reject) => {
     const probe = createServer();
@@ -47,7 +50,7 @@ export async function localhostPortState(port: number, host: string): Promise<Po
   return listening.includes(true) ? "in-use" : portState(port, host);
 }
 
-/** Waits until the port is free, and otherwise returns what keeps it from being used at `deadline`. */
+/** Polls a port until it is no longer in use or `deadline` has passed, and returns its state. */
 export async function portStateBy(
   deadline: number,
   port: number,

@@ -1,16 +1,16 @@
-/** The systemd units of a host and of a pool. The values of their options are in systemd's syntax. */
+/** Generates the systemd units for hosts and pools. Option values must already be in systemd's syntax. */
 
 interface Service {
   readonly user: string;
   readonly command: string;
-  /** Further settings of the section `Service`, each a line. */
+  /** Additional lines for the `[Service]` section. */
   readonly settings: readonly string[];
 }
 
-/** An installation by hand has its programs here. */
+/** The PATH setting for a manual installation in /opt/troika. */
 export const MANUAL_PATH = "Environment=PATH=/opt/troika/node_modules/.bin:/usr/local/bin:/usr/bin:/bin";
 
-/** Every service of ours has these lines in its section `Unit`. */
+/** Disables systemd's start rate limit. It goes in the `[Unit]` section of all our services. */
 export const NEVER_GIVE_UP = `# By default, systemd gives up after five quick failures, which can happen if a network address comes up late.
 StartLimitIntervalSec=0`;
 
@@ -62,7 +62,10 @@ PrivateTmp=yes`,
 const DRAIN_MS = 3_600_000;
 const DELIVERY_S = 300;
 
-/** @param drain_ms the pool's `DRAIN_MS`, if its file of variables sets one */
+/**
+ * Returns the systemd unit for a pool.
+ * @param drain_ms The pool's `DRAIN_MS`, if its environment file sets one.
+ */
 export function poolUnit(service: Service, drain_ms = DRAIN_MS): string {
   return unit(
     "Troika pool",

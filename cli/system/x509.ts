@@ -1,10 +1,10 @@
-/** Makes keys on P-256 and their certificates. */
+/** Generates P-256 keys and X.509 certificates. */
 import "reflect-metadata";
 import { createPrivateKey, createPublicKey, KeyObject, type webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 
-/** Key and certificate are in PEM format. */
+/** A private key and its certificate, both in PEM format. */
 export interface Identity {
   readonly key: string;
   readonly certificate: string;
@@ -12,14 +12,14 @@ export interface Identity {
 
 interface Request {
   readonly name: string;
-  /** Names and addresses of a server. */
+  /** The DNS names and IP addresses for a server certificate. */
   readonly hostnames?: readonly string[];
-  /** The whole period of validity, which includes yesterday and the last second. */
+  /** The total validity period, including the backdated first day and the final second. */
   readonly days: number;
   readonly now?: number;
-  /** Without an issuer, the certificate signs itself and is an authority. */
+  /** The signing CA. If omitted, the result is a self-signed CA. */
   readonly issuer?: Identity;
-  /** The key is on P-256 and in PEM format. Without it, a new key is made. */
+  /** An existing P-256 key in PEM format. If omitted, we generate one. */
   readonly key?: string;
 }
 
@@ -27,7 +27,7 @@ const DAY_MS = 86_400_000;
 const SECOND_MS = 1_000;
 const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** An operator's own authority can have another kind of key. */
+/** Imports a signing key and selects its algorithm, since an operator's own CA may not use P-256. */
 function signerOf(pem: string): { signingKey: webcrypto.CryptoKey; signingAlgorithm: { name: string } } {
   const key = createPrivateKey(pem);
   const { kty, crv = "" } = key.export({ format: "jwk" });
@@ -68,7 +68,7 @@ export async function createIdentity({
       new x509.SubjectAlternativeNameExtension(
         hostnames.map((value) => ({ type: isIP(value) === 0 ? "dns" : "ip", value })),
       ),
-      // The same certificate serves clients and proves to other hosts who calls.
+      // A host uses the same certificate as a server, and as a client when calling other hosts.
       new x509.ExtendedKeyUsageExtension([
         x509.ExtendedKeyUsage.serverAuth,
         x509.ExtendedKeyUsage.clientAuth,

@@ -1,4 +1,4 @@
-/** A bulk action on any number of tasks, in as many requests as it takes. */
+/** Applies a bulk action to any number of tasks, using as many requests as needed. */
 import { Problem } from "../../process/problem.ts";
 import { FIRST_CURSOR } from "../../src/api/constants.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
@@ -7,7 +7,10 @@ import type { Client } from "../../src/client/index.ts";
 
 type Report = (state: string) => void;
 
-/** Counts the matches in several requests, and answers as one request would if it changed no task. */
+/**
+ * Counts the matching tasks page by page. The result looks like a single bulk response in which nothing has
+ * changed yet.
+ */
 async function countInParts(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
   const { expected_count, dry_run = false, ...selection } = request;
   let [matched, skipped] = [0, 0];
@@ -24,9 +27,12 @@ async function countInParts(client: Client, request: BulkRequest, report: Report
   }
 }
 
-/** Ends after as many tasks as matched at first, because retried tasks can fail and match again. */
+/**
+ * Applies the action to all matching tasks. Stops after the number that matched initially, because retried
+ * tasks can fail and match again.
+ */
 export async function changeAll(client: Client, request: BulkRequest, report: Report): Promise<BulkDone> {
-  // The history can be too long for one request to count the matches.
+  // There may be too many tasks to count in a single request.
   const atOnce = await client.tasks.bulk(request).catch(ignoring("too-large"));
   const first = atOnce ?? (await countInParts(client, request, report));
   let { next_cursor: cursor, ...total } = first;
@@ -35,7 +41,7 @@ export async function changeAll(client: Client, request: BulkRequest, report: Re
     const expected_count = request.expected_count === undefined ? undefined : total.remaining;
     const part = await client.tasks.bulk({ ...request, expected_count, cursor });
     cursor = part.next_cursor;
-    // A router of an older release has no cursors, and counts again each time.
+    // Older routers don't support cursors, and recount on every request.
     const isLast = cursor === undefined && (part.remaining === 0 || part.changed === 0);
     const remaining = isLast
       ? part.remaining

@@ -17,7 +17,10 @@ export function statusOption(description: string): Option {
   return option.argParser((text) => STATUS_SYNONYMS.get(text) ?? checkChoice?.(text, text));
 }
 
-/** Call this when a filter matched nothing, because a misspelled circuit looks like one without tasks. */
+/**
+ * Warns if the circuit doesn't exist. Call it when a filter matched nothing, because a misspelled circuit
+ * looks like one without tasks.
+ */
 export async function warnOfUnknownCircuit(client: Client, circuit: string | undefined): Promise<void> {
   if (!circuit) return;
   await client.circuits.get(circuit).catch((error: unknown) => {

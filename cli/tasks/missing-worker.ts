@@ -1,12 +1,15 @@
 import { commandLine } from "../../process/installation.ts";
 import type { Client } from "../../src/client/index.ts";
 
-/** A pool needs up to ten seconds to see a new circuit. */
+/**
+ * How long to wait before reporting that no worker is available. A pool can take ten seconds to notice a new
+ * circuit.
+ */
 export const WORKER_MISSING_MS = 12_000;
 
 /**
- * Returns advice if no worker proves the circuit, and none if the cluster does not say. A circuit without files needs a command, and
- * pools do not log that they lack one.
+ * Returns advice if no worker proves the circuit, or undefined if one does or we can't tell. For a circuit
+ * without files, we mention that it needs a prover command, because pools don't log a missing one.
  */
 export async function missingWorker(client: Client, name: string): Promise<string | undefined> {
   const [workers, anyWorkers, circuit] = await Promise.all([

@@ -22,7 +22,7 @@ async function recordOf(client: Client, task_id: string): Promise<TaskRecord> {
   throw new Problem(`The task ${task_id} was deleted.`);
 }
 
-/** Returns what a pool would get as the lease of this task of a registered circuit. */
+/** Builds the job that a pool would receive for this task, which must belong to a registered circuit. */
 export async function storedJob(
   client: Client,
   task_id: string,

@@ -1,4 +1,4 @@
-/** The error of a task, as the commands show it. */
+/** Formats task errors for display. */
 import { commandLine } from "../../process/installation.ts";
 import { hasFailedAttempt, REPRODUCE_ROLE, reproduceArguments } from "../../src/api/reproduce.ts";
 import type { TaskView } from "../../src/api/tasks.ts";
@@ -6,7 +6,10 @@ import { type Client, ClientError } from "../../src/client/index.ts";
 import type { Target } from "../connection/target.ts";
 import { shellWord } from "../terminal/output.ts";
 
-/** Adds the error of the ancestor that has failed first, because `parent-failed` alone does not say what to repair. */
+/**
+ * Returns a task's error, followed by that of the ancestor that failed first. `parent-failed` alone doesn't
+ * tell the user what to fix.
+ */
 export async function errorWithCause(
   client: Client,
   { error, failed_parent }: Pick<TaskView, "error" | "failed_parent">,

@@ -1,4 +1,4 @@
-/** Finds the task that a short id stands for, as the dashboard shows it. */
+/** Resolves short task IDs, like those in the dashboard, to full ones. */
 
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
@@ -11,7 +11,7 @@ export const TASK_ARGUMENT = "the task's ID, its short ID, or any unique part of
 const WHOLE_LENGTH = 36;
 const SHOWN_MAX = 5;
 
-/** Names a task in a message. The name is other people's text, so it is made safe to print. */
+/** Formats a task's name and ID for a message. The name is untrusted, so we sanitize it. */
 export function titleOf({
   task_id,
   name,
@@ -29,11 +29,14 @@ function notAnId(text: string): Problem {
   return new Problem(`"${text}" isn't a task ID. ${advice}.`);
 }
 
-/** @throws {Problem} unless exactly one task has this id, short id like `019b5f3a…c41d`, or part of an id */
+/**
+ * Resolves a partial ID, or a short one such as `019b5f3a…c41d`, to the full task ID.
+ * @throws {Problem} If no task matches, or several do.
+ */
 export async function wholeId(client: Client, id: string): Promise<string> {
   if (id.length === WHOLE_LENGTH && /^[\w-]+$/.test(id)) return id;
   const [first = "", last] = id.toLowerCase().split(/…|\.\.\./);
-  // The first release ignores the filter, and would name any task.
+  // Filter locally too, because the first release ignores the `id` filter and returns every task.
   const fits = (whole: string): boolean =>
     last === undefined ? whole.includes(first) : whole.startsWith(first) && whole.endsWith(last);
   const found: string[] = [];

@@ -1,9 +1,9 @@
-/** The ancestors and descendants of a task, as text. */
+/** Renders a task's ancestors and descendants as a text tree. */
 import type { Relatives } from "../../src/api/graphs.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { titleOf } from "./task-id.ts";
 
-/** The tree is cut after so many lines. */
+/** The tree is truncated after this many lines. */
 const LINES_MAX = 60;
 const WITHOUT_RESULT: readonly (string | undefined)[] = ["failed", "cancelled", "expired"];
 
@@ -11,7 +11,9 @@ type Family = Pick<Relatives, "parents" | "children" | "next_cursor">;
 type Names = ReadonlyMap<string, string | undefined>;
 type Reader = (task_id: string) => Promise<Family | undefined>;
 
-/** A 404 means that the task was deleted meanwhile, or that the cluster is too old for the request. */
+/**
+ * Ignores a 404, which means that the task has been deleted or the cluster is too old to support the request.
+ */
 function unlessMissing(error: unknown): undefined {
   if (error instanceof ClientError && error.status === 404) return undefined;
   throw error;
@@ -21,7 +23,10 @@ export function relativesOf(client: Client, task_id: string): Promise<Relatives 
   return client.tasks.relatives(task_id, { limit: LINES_MAX }).catch(unlessMissing);
 }
 
-/** Reads the whole pipeline at once if it fits into one answer, because a request for each line is slow on a busy cluster. */
+/**
+ * Returns a lookup function for a task's parents and children. Prefetches the entire pipeline if it fits in
+ * one response, because a request per line is slow on a busy cluster.
+ */
 export async function relativesReader(
   client: Client,
   start: string,
@@ -43,8 +48,9 @@ export async function relativesReader(
 }
 
 /**
- * Rows of a table. A task that is reached twice has its branch only the first time. If some parents of a task have ended without a result,
- * they come first and only they have branches, so that the cut hides no cause.
+ * Renders the tree as table rows. A task that appears twice is expanded only the first time. If any parents
+ * finished without a result, we list those first and expand only them, so that truncation can't hide the
+ * cause.
  */
 export async function treeRows(
   read: Reader,

@@ -19,17 +19,20 @@ export function table(cells: readonly (readonly string[])[]): string {
     .join("\n");
 }
 
-/** Prints one line, whatever the text contains. */
+/** Prints text as a single line, with control characters sanitized. */
 export function print(line: string): void {
   console.log(printable(line));
 }
 
-/** The lines of a text such as a traceback, each safe to print. Indent them, so that none passes for a message of the command. */
+/**
+ * Splits text such as a traceback into lines that are safe to print. Callers should indent them, so that they
+ * can't be mistaken for our own messages.
+ */
 export function linesOf(text: string): readonly string[] {
   return text.trimEnd().replaceAll("\t", "    ").split(/\r?\n/).map(printable);
 }
 
-/** Quotes a text where necessary, for a command that the user is told to run. */
+/** Shell-quotes a string if necessary, for use in a suggested command. */
 export function shellWord(text: string): string {
   return /^[\w./:,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
@@ -46,7 +49,7 @@ export function short(text: string, length = 22): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`;
 }
 
-/** If the output is redirected to a file, makes that file readable only for the user of this process. */
+/** If stdout is redirected to a file, makes that file readable only by its owner. */
 export function protectOutput(): void {
   const { fd = 1 } = process.stdout;
   if (fstatSync(fd).isFile()) fchmodSync(fd, 0o600);

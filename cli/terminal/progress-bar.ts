@@ -1,17 +1,20 @@
-/** The state of a run of many tasks, in one line. */
+/** Renders a one-line progress bar for a batch of tasks. */
 import { repairText } from "../../src/api/failing-worker.ts";
 import { fileSize } from "./progress.ts";
 
 export interface RunProgress {
   readonly total: number;
-  /** Inputs that need nothing more, including those that failed. */
+  /** The number of finished inputs, including failed ones. */
   readonly done: number;
   readonly failed: number;
-  /** How many tasks have ended during this run, and the time up to the last of them. Earlier results say nothing about the speed. */
+  /**
+   * How many tasks finished during this run and how long they took, for estimating the remaining time.
+   * Earlier results are excluded, because they would skew it.
+   */
   readonly pace: { readonly tasks: number; readonly ms: number };
-  /** The files of `--as-file`: how many of their bytes need no further upload. */
+  /** With `--as-file`, the upload progress in bytes. */
   readonly uploads?: { readonly done: number; readonly total: number };
-  /** The last error, while the circuit's provers seem broken. */
+  /** The latest error, if the circuit's provers appear to be broken. */
   readonly repair?: string | undefined;
 }
 

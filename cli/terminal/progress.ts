@@ -1,4 +1,7 @@
-/** Shows on standard error that long work goes on: in one changing line on a terminal, else in a line now and then. */
+/**
+ * Shows the progress of long operations on stderr. On a terminal it updates a single line, and otherwise it
+ * prints a line periodically.
+ */
 import type { TransferOptions } from "../../src/client/files.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 
@@ -17,7 +20,7 @@ export function fileSize(bytes: number): string {
   return bytes < 1e9 ? megabytes(bytes) : `${(bytes / 1e9).toFixed(1)} GB`;
 }
 
-/** Options that put the state of a transfer into a progress line. */
+/** Returns transfer options that report progress and retries to a progress line. */
 export function reportingTo(
   report: (state: string) => void,
 ): Pick<TransferOptions, "onProgress" | "onTrouble"> {
@@ -27,10 +30,13 @@ export function reportingTo(
   };
 }
 
-/** There is only one progress line, so work inside other work shows nothing. */
+/** Whether a progress line is active. There can be only one, so nested operations don't show theirs. */
 let isShowing = false;
 
-/** Runs `work`, which may report as often as it likes, and note lines that stay. Short work shows nothing else. */
+/**
+ * Runs `work`, and shows a progress line if it takes a while. `work` can call `report` as often as it likes
+ * to update that line, and `note` to print a permanent one.
+ */
 export async function withProgress<Result>(
   what: string,
   work: (report: (state: string) => void, note: (line: string) => void) => Promise<Result>,

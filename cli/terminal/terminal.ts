@@ -1,6 +1,6 @@
 import { printable } from "../../src/telemetry/printable.ts";
 
-/** Prints lines with the time since the start of the launcher, in columns. */
+/** Prints aligned status lines, each prefixed with the elapsed time. */
 export interface Terminal {
   step(word: string, text: string): void;
   text(lines: string): void;

@@ -1,4 +1,7 @@
-/** A folder with all that a machine needs to reach a cluster: `url`, `token` and perhaps `ca.pem`. The Kubernetes secret has the same layout. */
+/**
+ * A credentials directory contains everything needed to connect to a cluster: `url`, `token` and optionally
+ * `ca.pem`. The Kubernetes secret has the same layout.
+ */
 import { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -8,14 +11,14 @@ import { readText } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 
 export interface Credentials {
-  /** The addresses are separated by commas. */
+  /** The cluster's addresses, separated by commas. */
   readonly url: string;
   readonly token: string;
-  /** The certificate of the cluster's own authority. */
+  /** The cluster's CA certificate, if it has its own CA. */
   readonly authority: string | undefined;
 }
 
-/** Returns only the certificates of a file, which may also have a key. */
+/** Reads the certificates from a PEM file, dropping any private key. */
 export function readCertificates(path: string): string {
   const found = readText(path).match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [""];
   try {
@@ -38,7 +41,7 @@ export function readCredentials(folder: string): Credentials {
   const secret = readText(token).trim();
   if (!/^[!-~]+$/.test(secret)) throw new Problem(`${token} must contain one token and nothing else.`);
   const urls = readText(url).trim().replaceAll(/\s+/g, ",");
-  // The text is not quoted, because it may be the token.
+  // Don't include the contents in the error, in case they are actually the token.
   if (!urls.startsWith("http")) throw new Problem(`${url} must contain the cluster's addresses.`);
   return {
     url: addresses(url, urls).join(","),
@@ -47,12 +50,15 @@ export function readCredentials(folder: string): Credentials {
   };
 }
 
-/** The files have no line ends, because Kubernetes would pass those on in variables. */
+/**
+ * Returns the files for a credentials directory. We add no trailing newlines, which Kubernetes would include
+ * in environment variables.
+ */
 export function credentialFiles({ url, token, authority }: Credentials): Readonly<Record<string, string>> {
   return { url, token, ...(authority !== undefined && { "ca.pem": authority }) };
 }
 
-/** The variables with which a command uses the credentials in `folder`. */
+/** Returns the environment variables that make a command use the credentials in `folder`. */
 export function credentialVariables(folder: string): Readonly<Record<string, string>> {
   const { url, authority } = readCredentials(folder);
   return {

@@ -1,4 +1,7 @@
-/** `token --file`: the tokens of the variable `TROIKA_TOKENS`. A token is printed once, and the secrets file gets only its hash. */
+/**
+ * `token --file`: manages the `TROIKA_TOKENS` setting in a secrets file. Each token is printed once, and only
+ * its hash is stored.
+ */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { commandLine } from "../../process/installation.ts";
@@ -27,7 +30,10 @@ const THIS_HOST = "This host reloads its file within two seconds, but every othe
 const STORED_TOO =
   "If the token was ever moved into the cluster or rotated there, no file affects it: check with `troika token --list`, and revoke it without --file.";
 
-/** Says how to give the file to the cluster: each host has a copy of its own, and Cloudflare has secrets. */
+/**
+ * Returns instructions for deploying the file: copying it to each host, or uploading it as Cloudflare
+ * secrets.
+ */
 export function stepsFor(file: string): string {
   if (isOfHost(file))
     return `${THIS_HOST} To change a token on all of them, leave out --file. If you copy this file to an installed host instead, root is locked out there until you run \`sudo troika hosts install\` on it.`;

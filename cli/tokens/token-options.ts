@@ -1,4 +1,4 @@
-/** What `token` does alike for the tokens of a cluster and those of a file. */
+/** Options and helpers that `token` shares between cluster-stored and file-based tokens. */
 import { basename } from "node:path";
 import { Problem, UsageProblem } from "../../process/problem.ts";
 import { LIMITED_ROLES, ROLES, type Role, TOKEN_NAME } from "../../src/config/tokens.ts";
@@ -6,15 +6,15 @@ import { print, shellWord } from "../terminal/output.ts";
 
 export interface TokenOptions {
   readonly name: string;
-  /** A token that is rotated keeps its role by default. */
+  /** The token's role. When rotating, defaults to the old token's. */
   readonly role: Role | undefined;
-  /** A token that is rotated keeps its limit by default. */
+  /** The circuits that the token is limited to. When rotating, defaults to the old token's. */
   readonly circuits?: readonly string[];
   readonly json: boolean;
   readonly rotate?: boolean;
-  /** Milliseconds for which the old token stays valid. */
+  /** How long the old token stays valid after a rotation, in milliseconds. */
   readonly overlap?: number;
-  /** The token goes into this folder, and is not printed. */
+  /** A directory in which to save the token instead of printing it. */
   readonly out?: string;
   readonly url?: string | undefined;
 }
@@ -32,8 +32,9 @@ export function requireName(name: string): void {
 }
 
 /**
- * @param old the newest token of that name
- * @param holder names the file or the cluster
+ * Determines and validates the role and circuits of a new or rotated token.
+ * @param old The newest existing token with this name.
+ * @param holder How to refer to the file or cluster in error messages.
  */
 export function rightsOf(options: TokenOptions, old: Rights | undefined, holder: string): Rights {
   const { name, rotate } = options;

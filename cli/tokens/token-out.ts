@@ -1,4 +1,4 @@
-/** `token --out`: writes a new token into a folder of credentials. */
+/** `token --out`: saves a new token in a credentials directory. */
 
 import { existsSync, lchownSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -15,7 +15,10 @@ import { type Credentials, credentialFiles, readCertificates } from "./credentia
 
 type Cluster = Omit<Credentials, "token">;
 
-/** A host's file of tokens lies beside its settings. For any other file, the user says where the cluster is. */
+/**
+ * Finds the cluster's address and CA. For a host's token file, we read them from its directory. Otherwise the
+ * user must specify them.
+ */
 function clusterOf(file: string, flag: string | undefined): Cluster {
   const given = flag === undefined ? undefined : addresses("--url", flag).join(",");
   const directory = dirname(file);
@@ -33,23 +36,26 @@ function clusterOf(file: string, flag: string | undefined): Cluster {
   return { url, authority: NODE_EXTRA_CA_CERTS ? readCertificates(NODE_EXTRA_CA_CERTS) : undefined };
 }
 
-/** Creates the folder `out` with these files, and syncs it. After a failure, there is no such folder. */
+/**
+ * Creates the directory `out` with these files, and syncs it. If writing fails, the directory is removed
+ * again.
+ */
 export async function createFolder(out: string, files: Readonly<Record<string, string>>): Promise<void> {
   let isCreated = false;
   try {
     await asOwnerOf(dirname(out), async () => {
-      // The folder must be new, because another user could have prepared one that exists.
+      // Fail if the directory exists, because another user could have planted it.
       mkdirSync(out, { mode: 0o700 });
       isCreated = true;
       ignoreInGit(out);
       for (const [name, content] of Object.entries(files))
         writeFileSync(join(out, name), content, { flag: "wx", mode: 0o600, flush: true });
       const { SUDO_UID, SUDO_GID } = process.env;
-      // The user who called sudo will copy the folder.
+      // Give the files to the sudo user, who will need to copy them.
       if (SUDO_UID && SUDO_GID && process.geteuid?.() === 0)
         for (const name of [...Object.keys(files), GITIGNORE, ""])
           lchownSync(join(out, name), Number(SUDO_UID), Number(SUDO_GID));
-      // Not every folder can be opened or synced.
+      // This is best effort, since not every directory can be opened or synced.
       for (const folder of [out, dirname(out)]) await flush(folder).catch(() => {});
     });
   } catch (error) {
@@ -68,8 +74,8 @@ export function removeFolder(out: string): Promise<void> {
 }
 
 /**
- * Writes the folder before the token becomes valid, so that a failure loses no token.
- * @param activate adds the token's hash to `file`
+ * Writes the credentials directory before activating the token, so that a failure can't lose a valid token.
+ * @param activate Adds the token's hash to `file`.
  */
 export async function writeTokenFolder(
   { file, out, url }: { readonly file: string; readonly out: string; readonly url: string | undefined },

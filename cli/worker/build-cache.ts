@@ -1,4 +1,7 @@
-/** Keeps a clone's last build of the Worker, because a build takes several seconds of CPU time at every start of a host. */
+/**
+ * Caches a clone's last Worker build, which would otherwise take several seconds of CPU time whenever a host
+ * starts.
+ */
 import { createHash } from "node:crypto";
 import {
   mkdirSync,
@@ -13,9 +16,15 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { deserialize, serialize } from "node:v8";
 
-/** This is one file rather than a folder, so that `npm ci` can still remove it after root has written it. */
+/**
+ * The cache is a single file instead of a directory, so that `npm ci` can still delete it after root has
+ * written it.
+ */
 const CACHE = "node_modules/.troika-worker";
-/** npm rewrites the last file whenever it changes a package. A package that is edited by hand goes unnoticed. */
+/**
+ * The inputs to the cache key. npm rewrites .package-lock.json whenever it changes a package, but we don't
+ * detect manual edits to packages.
+ */
 const SOURCE_FOLDERS = ["src", "cli/worker"];
 const SOURCE_FILES = ["package.json", "tsconfig.json", "node_modules/.package-lock.json"];
 
@@ -27,7 +36,7 @@ interface Kept {
   readonly files: Files;
 }
 
-/** The cache is optional: the clone may be read-only, or its disk full. */
+/** Runs a cache operation and ignores errors, since the clone may be read-only or its disk full. */
 function attempt<Result>(action: () => Result): Result | undefined {
   try {
     return action();
@@ -50,7 +59,10 @@ function digestOfSources(root: string): string {
   return hash.digest("hex");
 }
 
-/** Builds in a private folder, because another process or user may change what is in a host's. */
+/**
+ * Runs the build and returns its files. Uses a private temporary directory, because other processes or users
+ * may modify a host's.
+ */
 async function filesOf(build: Builder): Promise<Files> {
   const scratch = mkdtempSync(join(tmpdir(), "troika-build-"));
   try {
@@ -62,7 +74,10 @@ async function filesOf(build: Builder): Promise<Files> {
   }
 }
 
-/** Replaces the cache in one step, because other hosts may be starting from the same clone. They run it, so only its owner may write it. */
+/**
+ * Replaces the cache atomically, because other hosts may be starting from the same clone. They execute its
+ * contents, so only the owner may write to it.
+ */
 function keep(cache: string, kept: Kept): void {
   const scratch = `${cache}.${process.pid}`;
   try {
@@ -78,7 +93,7 @@ async function currentFiles(root: string, build: Builder): Promise<Files> {
   const last = attempt((): Kept => deserialize(readFileSync(cache)));
   if (last?.digest === digest) return last.files;
   const files = await filesOf(build);
-  // If a source was edited during the build, the result may belong to neither version.
+  // Skip caching if a source changed during the build, since the result may match neither version.
   attempt(() => digestOfSources(root) === digest && keep(cache, { digest, files }));
   return files;
 }
@@ -86,7 +101,8 @@ async function currentFiles(root: string, build: Builder): Promise<Files> {
 /** Replaces what is in `outdir` with the files that `build` writes. It calls `build` only if the sources in `root` have changed. */
 export async function buildOrReuse(root: string, outdir: string, build: Builder): Promise<void> {
   const files = await currentFiles(root, build).catch(() => undefined);
-  // This needs neither npm's list of packages nor a temporary folder, and it reports an error in the sources.
+  // Fall back to a direct build. It needs neither npm's lockfile nor a temporary directory, and it surfaces
+  // any build error.
   if (files === undefined) return void (await build(outdir));
   rmSync(outdir, { recursive: true, force: true });
   mkdirSync(outdir, { recursive: true });

@@ -1,11 +1,11 @@
-/** The Worker as files for workerd: `worker.js`, and the modules that it imports. */
+/** Bundles the Worker for workerd, as `worker.js` and the modules that it imports. */
 import { readdirSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { build, type Format, type Plugin, stop } from "esbuild";
 import { dashboardFiles, WASM_FILES } from "../../src/dashboard/build.ts";
 import { SWITCHES } from "./switches.ts";
 
-/** This entry is for processes with one replica each. The path is relative to the root of the project. */
+/** The entry point for a process that runs a single replica, relative to the project root. */
 export const HOST_WORKER = "src/host-worker.ts";
 
 export function bundling(format: Format) {
@@ -19,7 +19,10 @@ export function bundling(format: Format) {
   };
 }
 
-/** The checkout may be read-only, so the dashboard and the WebAssembly of packages are not written there. */
+/**
+ * An esbuild plugin that supplies the dashboard and dependencies' WebAssembly from memory, because the
+ * checkout may be read-only.
+ */
 const dashboard: Plugin = {
   name: "dashboard",
   setup(building) {
@@ -38,7 +41,10 @@ const dashboard: Plugin = {
   },
 };
 
-/** Replaces what is in `outdir`. Returns the names of the WebAssembly modules. Each of `switches` becomes a script of its own. */
+/**
+ * Builds the Worker, replacing the contents of `outdir`, and returns the names of its WebAssembly modules.
+ * @param switches Optional verifier modules, each of which is built as a separate script.
+ */
 export async function buildWorker(
   entry: string,
   outdir: string,
@@ -60,7 +66,7 @@ export async function buildWorker(
   return readdirSync(outdir).filter((name) => name.endsWith(".wasm"));
 }
 
-/** @param root directory of the project */
+/** Builds a host's Worker and all optional verifiers from the project at `root`. */
 export async function buildHostWorker(root: string, outdir: string): Promise<readonly string[]> {
   try {
     return await buildWorker(
@@ -69,7 +75,7 @@ export async function buildHostWorker(root: string, outdir: string): Promise<rea
       SWITCHES.map((name) => join(root, "src", `${name}.ts`)),
     );
   } finally {
-    // The process of esbuild would stay as long as this one, with 100 MB of memory.
+    // Stop esbuild's helper process, which would otherwise use 100 MB of memory for as long as we run.
     await stop();
   }
 }

@@ -1,13 +1,15 @@
 /**
- * A group whose replicas are in Worker scripts of their own: `troika`, `troika-2` and so on. Each script has a binding to the
- * replica's class in each of them, under the same names, so that a replica has one address in all scripts. The configuration of
- * each script is made from `wrangler.toml`.
+ * Derives per-script configurations from `wrangler.toml`, for a cluster that runs each replica in its own
+ * Worker script (`troika`, `troika-2` and so on). Every script binds the replica classes of all scripts under
+ * the same names, so a replica has the same address everywhere.
  */
 import type { Unstable_RawConfig as RawConfig } from "wrangler";
 
 export interface Script {
   readonly name: string;
-  /** The name under which every script binds the class of this script's replica. It is the replica's address. */
+  /**
+   * The binding name that all scripts use for this script's replica. It also serves as the replica's address.
+   */
   readonly binding: string;
 }
 
@@ -19,14 +21,15 @@ export function scriptsOf(name: string, count: number): readonly Script[] {
   );
 }
 
-/** `PEERS` for replicas at these addresses. */
+/** Formats replica addresses as a `PEERS` value. */
 export function peersOf(addresses: ReadonlyMap<string, string>): string {
   return Array.from(addresses, ([replica, address]) => `${replica}=${address}`).join(",");
 }
 
 /**
- * @param raw the content of `wrangler.toml`
- * @param reached the scripts that this one can call. A script that does not exist yet cannot be bound
+ * Returns the wrangler configuration for one script.
+ * @param raw The contents of `wrangler.toml`.
+ * @param reached The scripts to bind. Any other than this one must already exist.
  */
 export function configurationOf(
   raw: RawConfig,
@@ -41,7 +44,7 @@ export function configurationOf(
     class_name: "Replica",
     ...(name === script.name ? {} : { script_name: name }),
   }));
-  // Clients use the first script. The routers of the others are not needed.
+  // Only the first script gets public addresses, because clients don't need the other routers.
   const addresses =
     script.binding === FIRST_BINDING
       ? { ...(routes === undefined ? {} : { routes }), ...(route === undefined ? {} : { route }) }

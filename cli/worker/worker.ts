@@ -1,4 +1,7 @@
-/** The Worker as files for workerd. The package contains them; a clone builds them from its sources. */
+/**
+ * Writes the Worker's files for workerd. The npm package ships them prebuilt, whereas a clone builds them
+ * from source.
+ */
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { INSTALLATION, PACKAGED } from "../../process/installation.ts";
@@ -19,18 +22,22 @@ const wasmIn = (folder: string): readonly string[] =>
 function copyPackaged(outdir: string): void {
   rmSync(outdir, { recursive: true, force: true });
   mkdirSync(outdir, { recursive: true });
-  // A copy keeps its version when the package is updated under a running host.
+  // Copy the files, so that updating the package doesn't affect a running host.
   for (const name of ["worker.js", ...SWITCH_SCRIPTS, ...wasmIn(PACKAGED_WORKER)])
     writeFileSync(join(outdir, name), readFileSync(join(PACKAGED_WORKER, name)));
 }
 
-/** Replaces what is in `outdir` with `worker.js`, in which every verifier is on, and its WebAssembly modules, whose names it returns. */
+/**
+ * Replaces the contents of `outdir` with the Worker, with all verifiers enabled. Returns the names of its
+ * WebAssembly modules.
+ */
 export async function writeWorker(outdir: string): Promise<readonly string[]> {
   const build = async (folder: string) =>
     (await import("./build-worker.ts")).buildHostWorker(INSTALLATION, folder);
   if (PACKAGED) copyPackaged(outdir);
   else await buildOrReuse(INSTALLATION, outdir, build);
-  // A switch is one import and one statement. It is appended, so that workerd still gets a single script.
+  // Each verifier script is just one import and one statement. Append them, so that workerd still loads a
+  // single script.
   for (const script of SWITCH_SCRIPTS) {
     appendFileSync(join(outdir, "worker.js"), readFileSync(join(outdir, script)));
     rmSync(join(outdir, script));
