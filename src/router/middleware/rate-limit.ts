@@ -67,11 +67,9 @@ export class RateLimit {
  */
 function networkOf(address: string): string {
   if (!address.includes(":")) return address;
-  const [head = "", tail] = address.split("::");
-  const groups = head.split(":");
-  if (tail === undefined) return groups.slice(0, 4).join(":");
-  const filled = [...groups, ...Array<string>(8).fill("0")];
-  return filled.slice(0, 4).join(":");
+  const [head = [], tail = []] = address.split("::").map((half) => half.split(":"));
+  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => "0");
+  return [...head, ...zeros, ...tail].slice(0, 4).join(":");
 }
 
 /** The network of the client, from the header that Cloudflare sets; undefined on a local machine. */
