@@ -1,7 +1,7 @@
 /** When a pool may end a task because of its witness. The cluster is real, and the workers only report failures. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
-import { confirmsWrongWitness, UNCONFIRMED } from "../../worker-sim/prover/second-opinion.ts";
+import { confirmsWrongWitness, UNCONFIRMED, WASM_ONLY } from "../../worker-sim/prover/second-opinion.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
 import { vk_hash } from "./registered.ts";
@@ -70,4 +70,30 @@ test("if the attempts are hidden, earlier failures don't count, and a large flee
   expect(await isFinalAt("hidden-1", 1)).toBe(false);
   expect(await isFinalAt("hidden-1", 2)).toBe(false);
   expect(await isFinalAt("hidden-1", 5)).toBe(true);
+});
+
+test("a mismatched wasm fails a task only after the workers that may not need it have tried", async () => {
+  const client = createClient({ url: cluster.url });
+  const { task_id } = await client.tasks.submit("preimage", { input: { preimage: ["9", "9"] } });
+  const job = { circuit: "preimage", task_id, fingerprint: "same", wasm: "mismatched" } as const;
+  const isFinalFor = (id: string) => confirmsWrongWitness(client, id, job, new AbortController().signal);
+  async function join(id: string, capabilities = [WASM_ONLY]) {
+    const worker = new TestProver(cluster, id);
+    await worker.register({ circuits: [{ name: "preimage", vk_hash }], capabilities });
+    return worker;
+  }
+
+  const first = await join("wasm-1");
+  expect.soft(await isFinalFor("wasm-1")).toBe(true);
+  const others = [await join("wasm-2"), await join("wasm-3")];
+  expect(await isFinalFor("wasm-1")).toBe(false);
+  await first.fail((await first.takeOne()).lease_id, { error_code: UNCONFIRMED, cause: "machine" });
+  expect(await isFinalFor("wasm-2")).toBe(true);
+
+  const command = await join("command", []);
+  expect(await isFinalFor("wasm-2")).toBe(false);
+  await command.fail((await command.takeOne()).lease_id, { error_code: "no-proof" });
+  expect(await isFinalFor("wasm-2")).toBe(true);
+  await client.tasks.cancel(task_id);
+  for (const worker of [first, command, ...others]) await worker.remove();
 });

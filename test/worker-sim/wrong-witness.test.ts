@@ -191,15 +191,29 @@ test.each([
   ["mul2", "plonk"],
   ["mul3", "groth16"],
 ] as const)(
-  "the wasm of %s with another circuit's %s key is confirmed as a mismatch only once",
+  "the wasm of %s with another circuit's %s key needs snarkjs only once, but a confirmation for each task",
   async (name, protocol) => {
     const { prove, snarkjs } = withWasm(name, { protocol, curve: "bn128" });
     for (let task = 0; task < 3; task++)
       expect(await prove()).toMatchObject({ code: "wasm-mismatch", fault: "task", retryable: false });
     expect(snarkjs.runs).toBe(1);
-    expect(rejections).toHaveLength(1);
+    expect(rejections).toHaveLength(3);
   },
 );
+
+test("after a mismatch, a task's second proof uses a fresh copy of the key, even on a busy pool", async () => {
+  const { prove } = withWasm("mul2");
+  await prove();
+  const ids = [randomUUID(), randomUUID()];
+  const keys = new Map<string, Set<LoadedKey>>(ids.map((id) => [id, new Set()]));
+  changeOrders((order) => {
+    if (order.built_in !== undefined) keys.get(order.task_id)?.add(order.built_in.key);
+    return order;
+  });
+  for (const error of await Promise.all(ids.map((id) => prove({ task_id: id }))))
+    expect(error).toMatchObject({ code: "wasm-mismatch" });
+  expect([...keys.values()].map(({ size }) => size)).toEqual([2, 2]);
+});
 
 test("a mismatched wasm doesn't fail a task that another pool's witness command can prove", async () => {
   const error = await withWasm("mul2").prove({ calculators: ["native"] });

@@ -30,7 +30,7 @@ import { allowedMemory, type Demand, Machine, NO_DEMAND } from "../machine/admis
 import type { PoolMetrics } from "./metrics.ts";
 import { createPoolWorker, type PoolWorker } from "./worker/worker.ts";
 import { followCircuits } from "./circuits/registered-circuits.ts";
-import { confirmsWrongWitness } from "../prover/second-opinion.ts";
+import { confirmsWrongWitness, WASM_ONLY } from "../prover/second-opinion.ts";
 import type { Subpool } from "./circuits/served-circuits.ts";
 import { openStorage } from "./storage.ts";
 
@@ -191,7 +191,9 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
       threads,
       labels: { threads: String(threads), ...labels },
       memoryOf,
-      ...(witnesses.size > 0 && { findProblems: prover.findProblems }),
+      ...(witnesses.size > 0
+        ? { findProblems: prover.findProblems }
+        : { capabilities: [...common.capabilities, WASM_ONLY] }),
       ...(prefetch === undefined ? {} : { prefetch }),
     }),
   };

@@ -5,8 +5,20 @@ import { pagesOf } from "../../src/client/pages.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 
 export const UNCONFIRMED = "input-unconfirmed";
+/** The capability of a worker that has no prover or witness command, and so can't do without a circuit's wasm. */
+export const WASM_ONLY = "wasm-only";
 
 type Task = Pick<ProofJob, "circuit" | "task_id" | "attempt">;
+
+/** This machine's evidence that a task's witness is wrong. */
+export interface Rejection extends Task {
+  readonly fingerprint: string;
+  /**
+   * Omitted if the task supplied its own witness. It is "mismatched" if another task has already shown that
+   * the wasm doesn't match the zkey, and "suspect" otherwise.
+   */
+  readonly wasm?: "suspect" | "mismatched";
+}
 
 export interface Opinions {
   /** The workers that have rejected the task in earlier attempts. Undefined if separate tenants hide the attempts. */
@@ -15,6 +27,8 @@ export interface Opinions {
   readonly is_rejected_elsewhere: boolean;
   /** Whether another worker can take the task, and has not rejected it yet. */
   readonly has_second_opinion: boolean;
+  /** Whether one of those workers may be able to prove the task without the circuit's wasm. */
+  readonly mayBypassWasm: boolean;
 }
 
 /** @param skips_failed whether a worker that has produced no valid proof without knowing why is no longer waited for */
@@ -35,8 +49,15 @@ async function readOpinions(
   if (task === undefined) {
     // Separate tenants hide the attempts and the workers of other tokens. Each other worker gets two turns, because one may be lost.
     const provers = (await client.overview({ signal })).circuits?.[circuit]?.provers;
-    if (provers !== undefined)
-      return { rejected_by, is_rejected_elsewhere: false, has_second_opinion: attempt <= 2 * (provers - 1) };
+    if (provers !== undefined) {
+      const othersRemain = attempt <= 2 * (provers - 1);
+      return {
+        rejected_by,
+        is_rejected_elsewhere: false,
+        has_second_opinion: othersRemain,
+        mayBypassWasm: othersRemain,
+      };
+    }
   }
   const asked = new Set([worker_id, ...(rejected_by ?? [])]);
   const failed = (skips_failed ? (attempts?.items ?? []) : [])
@@ -53,7 +74,7 @@ async function readOpinions(
     ({ worker_id: other, labels: { host } }) =>
       other !== worker_id && asked.has(other) && (host === undefined || host !== own_host),
   );
-  const has_second_opinion = online.some(({ worker_id: other, draining, labels, capabilities = [] }) => {
+  const untried = online.filter(({ worker_id: other, draining, labels, capabilities = [] }) => {
     // The labels of another token's worker are hidden.
     const has_labels =
       Object.keys(labels).length === 0 ||
@@ -61,14 +82,19 @@ async function readOpinions(
     const has_key = sealed_to === undefined || capabilities.includes(sealed_to);
     return !asked.has(other) && !failed.includes(other) && !draining && has_labels && has_key;
   });
-  return { rejected_by, is_rejected_elsewhere, has_second_opinion };
+  return {
+    rejected_by,
+    is_rejected_elsewhere,
+    has_second_opinion: untried.length > 0,
+    mayBypassWasm: untried.some(({ capabilities }) => !capabilities?.includes(WASM_ONLY)),
+  };
 }
 
 /** If the cluster doesn't respond, the result is the one that keeps the task open. */
 export function opinionsOn(...question: Parameters<typeof readOpinions>): Promise<Opinions> {
   return readOpinions(...question).catch((cause: unknown) => {
     if (cause instanceof ClientError)
-      return { rejected_by: [], is_rejected_elsewhere: false, has_second_opinion: true };
+      return { rejected_by: [], is_rejected_elsewhere: false, has_second_opinion: true, mayBypassWasm: true };
     throw cause;
   });
 }
@@ -87,16 +113,18 @@ const rejected_here = new Map<string, string>();
 export async function confirmsWrongWitness(
   client: Client,
   worker_id: string,
-  task: Task & { readonly fingerprint: string },
+  task: Rejection,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { task_id, attempt = 1, fingerprint } = task;
+  const { task_id, attempt = 1, fingerprint, wasm } = task;
   // A pool that can't confirm a wrong witness, such as one with rapidsnark, only ever produces an invalid proof or none.
   const opinions = await opinionsOn(client, worker_id, task, signal, true);
   const key = `${worker_id} ${task_id}`;
-  const is_repeated = rejected_here.get(key) === fingerprint;
+  const is_repeated = wasm === "mismatched" || rejected_here.get(key) === fingerprint;
   const [oldest = ""] = rejected_here.set(key, fingerprint).keys();
   if (rejected_here.size > REMEMBERED_MAX) rejected_here.delete(oldest);
+  // A bad wasm says nothing about the input, so a worker with its own calculator may still succeed.
+  if (wasm !== undefined && opinions.mayBypassWasm) return false;
   const has_waited = opinions.rejected_by === undefined && attempt > HIDDEN_ATTEMPTS_MAX;
   return opinions.is_rejected_elsewhere || (is_repeated && (!opinions.has_second_opinion || has_waited));
 }

@@ -6,6 +6,7 @@
 import { randomUUID } from "node:crypto";
 import { hashOf } from "../../artifacts/fetch-file.ts";
 import { builtInFiles, zkeyOf } from "../files/built-in-files.ts";
+import type { Rejection } from "../second-opinion.ts";
 import { damagedCopy } from "../files/damaged-copy.ts";
 import type { Dispatcher } from "./dispatch.ts";
 import { ProverError } from "../../failures/prover-error.ts";
@@ -13,10 +14,7 @@ import type { ThreadJob, ThreadResult } from "../thread-job.ts";
 import type { ProofJob } from "../../contract/proof-job.ts";
 
 /** Whether earlier attempts confirm that a task's witness doesn't satisfy the proving key. */
-export type ConfirmsWrongWitness = (
-  job: ProofJob & { readonly fingerprint: string },
-  signal: AbortSignal,
-) => Promise<boolean>;
+export type ConfirmsWrongWitness = (rejection: Rejection, signal: AbortSignal) => Promise<boolean>;
 
 export interface Attempt {
   readonly job: ProofJob;
@@ -126,7 +124,7 @@ export function diagnosingProver(
     }
     const fingerprint = await ruleOutMachine(attempt, result.fingerprint);
     const files = `the wasm and zkey of ${job.circuit}`;
-    if (!isKnown() && !(await confirms({ ...job, fingerprint }, signal)))
+    if (!(await confirms({ ...job, fingerprint, wasm: isKnown() ? "mismatched" : "suspect" }, signal)))
       throw unconfirmed(`${files} don't seem to match`);
     if (!pairs.has(pair)) pairs.set(pair, "mismatched");
     const cause = isKnown()

@@ -10,6 +10,7 @@
 // If the failed proof used derived points, the built-in prover first tries again without them. They are discarded only if that succeeds.
 
 import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
+import { collectEverywhere } from "../../machine/garbage-collection.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
 import type { SwitchOptions } from "../built-in/switches.ts";
 import { zkeyOf } from "../files/built-in-files.ts";
@@ -92,7 +93,11 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
   }
 
   /** Returns undefined if the built-in prover can't load the key. */
-  async function proveBuiltIn(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult | undefined> {
+  async function proveBuiltIn(
+    job: ThreadJob,
+    signal?: AbortSignal,
+    { bypassCache = false } = {},
+  ): Promise<ThreadResult | undefined> {
     const zkey = zkeyOf(job);
     async function load(): Promise<LoadedKey | undefined> {
       if (!triesBuiltIn(zkey)) return undefined;
@@ -103,7 +108,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     calculators.shrink();
     const use = await keys.begin(zkey, signal);
     try {
-      const key = await keys.load(use, load, signal);
+      const key = await (bypassCache ? load() : keys.load(use, load, signal));
       const answer = key && (await proveWith(job, key, signal));
       if (answer?.type === "unproved") return answer;
       if (answer?.type !== "proved") return undefined;
@@ -154,9 +159,10 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       if (first?.type === "proved") return first;
       if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
       if (first?.type === "unproved" && job.is_mismatched) {
-        // Reload the key, because a damaged copy in memory would also fail twice in the same way.
+        // A damaged key in memory would also fail twice in the same way. The cached copy stays loaded while
+        // other proofs use it, so this proof loads its own, which its memory reservation covers.
         keys.forget(zkey);
-        const second = await proveBuiltIn(job, signal);
+        const second = await proveBuiltIn(job, signal, { bypassCache: true }).finally(collectEverywhere);
         if (second !== undefined) return compare(job, first, second);
       }
       if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);
