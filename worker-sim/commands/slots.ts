@@ -58,8 +58,7 @@ export interface Slots {
   readonly count: number;
   /** The circuits of the resident programs. */
   readonly loaded: readonly string[];
-  /** The GPUs that rest. */
-  readonly resting: readonly string[];
+  readonly gpusInCooldown: readonly string[];
   /** Records a failure or a refused proof, and returns whether the slot rests now. */
   failed(slot: Slot): boolean;
   /** Forgets the failures before an accepted proof. Its verdict can arrive after further ones, which still count. */
@@ -155,7 +154,7 @@ export function createSlots(
 
   return {
     count: devices.length,
-    get resting() {
+    get gpusInCooldown() {
       return all.flatMap(({ device = "", resting }) => (resting === undefined ? [] : device));
     },
     failed(slot) {

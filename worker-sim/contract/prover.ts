@@ -48,7 +48,7 @@ export interface Prover {
    */
   changeCosts?(coming: readonly string[]): Record<string, number> | undefined;
   /** The number of slots that take no proofs for now, because they seem broken. */
-  readonly resting?: number;
+  readonly slotsInCooldown?: number;
   /** Ends all proofs under way, which reject with an `AbortError`. */
   close(): Promise<void>;
 }

@@ -27,7 +27,7 @@ export const sp1: readonly Mutation[] = [
   {
     id: "sp1-other-program-restarted",
     fault: "a program with another key is restarted, and loads the same key again",
-    file: "worker-sim/commands/command-prover.ts",
+    file: "worker-sim/commands/attempt/attempt.ts",
     before: 'error.code === "other-program" || ',
     after: "",
     killer: ANSWERED,

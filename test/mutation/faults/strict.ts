@@ -39,7 +39,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-late-change",
     fault: "a result that changes during its check is delivered",
-    file: "worker-sim/commands/command-prover.ts",
+    file: "worker-sim/commands/attempt/steps.ts",
     before: "if (change) throw change;",
     after: "",
     killer: test(STRICT, "fails if its result changes while it is checked"),
@@ -47,7 +47,7 @@ export const strict: readonly Mutation[] = [
   {
     id: "strict-late-answer",
     fault: "the second answer to one job completes the next",
-    file: "worker-sim/commands/command-prover.ts",
+    file: "worker-sim/commands/attempt/attempt.ts",
     before: '?.strict && error.code === "no-proof"',
     after: "?.strict && false",
     killer: test(STRICT, "an early success"),

@@ -25,7 +25,7 @@ test("a GPU that fails beside a long proof rests ever longer, until it proves ag
   vi.advanceTimersByTime(60_000);
   expect(await next_try).toBe(true);
   vi.advanceTimersByTime(119_999);
-  expect(slots.resting).toHaveLength(1);
+  expect(slots.gpusInCooldown).toHaveLength(1);
   vi.advanceTimersByTime(1);
   await slots.with({ circuit: "c", signal }, async (slot) => slots.accepted(slot, performance.now()));
   expect(await fail()).toBe(false);

@@ -2,7 +2,7 @@
 
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import type { DerivedStore } from "../../../worker-sim/artifacts/cache.ts";
+import type { DerivedStore } from "../../../worker-sim/artifacts/derived-store.ts";
 import { DERIVED_FORMAT, encodeDerived } from "../../../worker-sim/prover/built-in/derived-file.ts";
 import type { DerivedBases } from "../../../worker-sim/prover/groth16/key.ts";
 

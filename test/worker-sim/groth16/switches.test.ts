@@ -4,7 +4,7 @@
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { DerivedStore } from "../../../worker-sim/artifacts/cache.ts";
+import type { DerivedStore } from "../../../worker-sim/artifacts/derived-store.ts";
 import { type Demand, Machine } from "../../../worker-sim/machine/admission-control.ts";
 import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
 import { encodeDerived, readDerived } from "../../../worker-sim/prover/built-in/derived-file.ts";

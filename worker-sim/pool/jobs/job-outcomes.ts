@@ -147,7 +147,7 @@ export function createJobOutcomes(
       { task_id, lease_id, code, error: message, output: refused?.output_file },
       level,
     );
-    if (prover.resting) await options.onMachineFault();
+    if (prover.slotsInCooldown) await options.onMachineFault();
     if (code === "invalid-request" || code === "too-large") {
       await deliverFailure(delivery, lease, { error_code: "not-deliverable", message, retryable: true });
     }

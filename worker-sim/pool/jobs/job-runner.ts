@@ -1,7 +1,13 @@
 /**
- * Runs each lease of a pool as a job: it downloads the task's files, proves, and delivers the result. Only the proof takes one of the pool's
- * slots, so the transfers of some tasks overlap the proofs of others. jobs.ts has the states of a job, job-admission.ts the way to its
- * proof, and job-outcomes.ts what follows the proof.
+ * Runs each of a worker's leases as a job, starting in `take`:
+ *
+ * 1. The prover downloads the task's files.
+ * 2. The job waits for a proving slot, memory and disk space (job-admission.ts).
+ * 3. The prover produces the proof.
+ * 4. The result is stored and delivered, or the failure is reported (job-outcomes.ts).
+ *
+ * Only the proof occupies a slot, so the transfers of some tasks overlap with the proofs of others. jobs.ts
+ * defines a job's states.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -64,16 +70,78 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
   const proving = unsealingProver(prover, options.unsealing);
   const work = new Set<Promise<void>>();
   const progress = new Progress();
-  const turns = createJobAdmission(options, giveUp);
+  const admission = createJobAdmission(options, giveUp);
   const outcomes = createJobOutcomes(options, { progress, wanted, take, giveUp });
   let closed = false;
   machine.on("change", () => jobs.wake());
+
+  function take(leases: readonly LeaseOffer[]): number {
+    let fresh = 0;
+    for (const lease of leases) {
+      const { task_id, lease_id, attempt } = lease;
+      if (jobs.knows(lease_id)) continue;
+      fresh++;
+      if (jobs.continueUnder(lease)) continue;
+      const job = closed || options.pauses.has(lease.circuit) ? undefined : jobs.add(lease);
+      if (job === undefined) {
+        track(giveBack(delivery, lease));
+        continue;
+      }
+      job.keeps_slot ||= lease.ahead_of !== undefined && admission.free_slots > 0;
+      log("assigned", { task_id, lease_id, attempt });
+      const kept = spool?.kept.get(task_id);
+      spool?.kept.delete(task_id);
+      const redelivery = spool?.redeliveries.get(task_id);
+      if (kept !== undefined) track(outcomes.deliver(job, kept));
+      else if (redelivery !== undefined) track(outcomes.awaitRedelivery(job, redelivery));
+      else if (lease.halted) halt(job);
+      else track(proveAndDeliver(job));
+    }
+    return fresh;
+  }
+
+  async function proveAndDeliver(job: Job): Promise<void> {
+    const result = await prove(job);
+    if (!(result instanceof ProverError)) await outcomes.deliver(job, await outcomes.store(job, result));
+    admission.closeWorkspace(job);
+    if (!(result instanceof ProverError)) return;
+    if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
+    if (job.abort.signal.aborted) return jobs.remove(job);
+    // The signal that stops the pool has probably killed the prover too, so this failure must not count against the task.
+    if (result.retryable && isEnding()) return giveUp(job);
+    await outcomes.reportFailure(job, result);
+    jobs.remove(job);
+  }
+
+  /** Runs the prover, and returns its result or its error. If the job was aborted, the caller must not report that error. */
+  async function prove(job: Job): Promise<Proved | ProverError> {
+    const onProgress = (share: number) => {
+      job.share = share;
+    };
+    const turn = admission.turnOf(job);
+    const lease = withParentFiles(job.lease);
+    try {
+      if (!proving.takesTurn?.(lease)) await turn.begin();
+      const options = { signal: job.abort.signal, onProgress, ...(job.state === "fetching" && { turn }) };
+      const proved = await proving.prove(lease, { ...options, beforeSnarkjs: turn.fallBack });
+      jobs.move(job, "delivering");
+      return proved;
+    } catch (cause) {
+      jobs.move(job, "reporting");
+      // Any other exception, such as a full disk, becomes a failure of this task, so that it does not end the pool and its other proofs.
+      return cause instanceof ProverError
+        ? cause
+        : new ProverError("prover-crashed", String(cause), { cause });
+    } finally {
+      turn.end();
+    }
+  }
 
   const room = () =>
     Math.min(machine.room(NO_DEMAND), ...prover.circuits.map(({ name }) => machine.room(memoryOf(name))));
 
   function wanted(ending = 0): ReturnType<JobRunner["wanted"]> {
-    if (closed || turns.is_at_capacity) return { max: 0 };
+    if (closed || admission.is_at_capacity) return { max: 0 };
     const coming = jobs.all.filter((job) => !hasEnded(job) && job.stalled !== "server");
     const change_ms = prover.changeCosts ? prover.changeCosts(coming.map(({ lease }) => lease.circuit)) : {};
     // `change_ms` tells the cluster how long each circuit's proving key takes to load. Until the pool has measured that, it does not prefetch,
@@ -116,68 +184,6 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
     giveUp(job);
   }
 
-  async function proveAndDeliver(job: Job): Promise<void> {
-    const result = await prove(job);
-    if (!(result instanceof ProverError)) await outcomes.deliver(job, await outcomes.store(job, result));
-    turns.closeWorkspace(job);
-    if (!(result instanceof ProverError)) return;
-    if (INTERRUPTED.includes(result.code) && !isEnding()) await sleep(SIGNAL_MS);
-    if (job.abort.signal.aborted) return jobs.remove(job);
-    // The signal that stops the pool has probably killed the prover too, so this failure must not count against the task.
-    if (result.retryable && isEnding()) return giveUp(job);
-    await outcomes.reportFailure(job, result);
-    jobs.remove(job);
-  }
-
-  /** Runs the prover, and returns its result or its error. If the job was aborted, the caller must not report that error. */
-  async function prove(job: Job): Promise<Proved | ProverError> {
-    const onProgress = (share: number) => {
-      job.share = share;
-    };
-    const turn = turns.turnOf(job);
-    const lease = withParentFiles(job.lease);
-    try {
-      if (!proving.takesTurn?.(lease)) await turn.begin();
-      const options = { signal: job.abort.signal, onProgress, ...(job.state === "fetching" && { turn }) };
-      const proved = await proving.prove(lease, { ...options, beforeSnarkjs: turn.fallBack });
-      jobs.move(job, "delivering");
-      return proved;
-    } catch (cause) {
-      jobs.move(job, "reporting");
-      // Any other exception, such as a full disk, becomes a failure of this task, so that it does not end the pool and its other proofs.
-      return cause instanceof ProverError
-        ? cause
-        : new ProverError("prover-crashed", String(cause), { cause });
-    } finally {
-      turn.end();
-    }
-  }
-
-  function take(leases: readonly LeaseOffer[]): number {
-    let fresh = 0;
-    for (const lease of leases) {
-      const { task_id, lease_id, attempt } = lease;
-      if (jobs.knows(lease_id)) continue;
-      fresh++;
-      if (jobs.continueUnder(lease)) continue;
-      const job = closed || options.pauses.has(lease.circuit) ? undefined : jobs.add(lease);
-      if (job === undefined) {
-        track(giveBack(delivery, lease));
-        continue;
-      }
-      job.keeps_slot ||= lease.ahead_of !== undefined && turns.free_slots > 0;
-      log("assigned", { task_id, lease_id, attempt });
-      const kept = spool?.kept.get(task_id);
-      spool?.kept.delete(task_id);
-      const redelivery = spool?.redeliveries.get(task_id);
-      if (kept !== undefined) track(outcomes.deliver(job, kept));
-      else if (redelivery !== undefined) track(outcomes.awaitRedelivery(job, redelivery));
-      else if (lease.halted) halt(job);
-      else track(proveAndDeliver(job));
-    }
-    return fresh;
-  }
-
   return {
     take,
     wanted,
@@ -185,12 +191,12 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       return outcomes.depth;
     },
     get stalled() {
-      return turns.stalled;
+      return admission.stalled;
     },
     listing: reportPhases({
       jobs,
       progress,
-      freeSlots: () => Math.min(turns.free_slots, room()),
+      freeSlots: () => Math.min(admission.free_slots, room()),
       report,
       signal: delivery.signal,
     }),

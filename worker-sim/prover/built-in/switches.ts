@@ -8,7 +8,7 @@
 
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import type { DerivedStore } from "../../artifacts/cache.ts";
+import type { DerivedStore } from "../../artifacts/derived-store.ts";
 import type { Machine } from "../../machine/admission-control.ts";
 import { ADDRESS_LIMIT } from "../../machine/address-space.ts";
 import type { MsmSize } from "../common/costs.ts";

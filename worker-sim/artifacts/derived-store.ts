@@ -1,0 +1,45 @@
+import { randomUUID } from "node:crypto";
+import { rename, rm, writeFile } from "node:fs/promises";
+import { dirname, join, parse } from "node:path";
+import type { CacheContext } from "./cache-context.ts";
+import { DERIVED_PREFIX, fitsAsIs } from "./eviction.ts";
+
+/** Stores data that a pool has computed from a circuit file. Any pool may delete such a file at any time. */
+export interface DerivedStore {
+  /**
+   * Returns the path for data derived from `source`, or undefined if `source` didn't come from this cache.
+   */
+  pathFor(source: string, format: number): string | undefined;
+  /** Writes the file if there is spare disk space for it, and returns whether it did. Never rejects. */
+  save(path: string, bytes: number, content: Iterable<Uint8Array>): Promise<boolean>;
+}
+
+export function createDerivedStore(context: CacheContext): DerivedStore {
+  const { held, files } = context.directory;
+  return {
+    pathFor: (source, format) =>
+      dirname(source) === held ? join(files, `${DERIVED_PREFIX}${format}-${parse(source).name}`) : undefined,
+    save: (...file) => save(context, ...file).catch(() => false),
+  };
+}
+
+async function save(
+  { directory, claims, workspaces, maxBytes, signal }: CacheContext,
+  path: string,
+  bytes: number,
+  content: Iterable<Uint8Array>,
+): Promise<boolean> {
+  const promised = claims.totalBytes + workspaces.reserved(workspaces.ahead(undefined));
+  if (!(await fitsAsIs(directory.root, { bytes, promised, bytes_max: maxBytes }))) return false;
+  // Write to the pool's private directory first. It is removed after a crash, so no partial file remains.
+  const part = join(directory.held, `${DERIVED_PREFIX}${randomUUID()}`);
+  claims.claim(part, bytes);
+  try {
+    await writeFile(part, content, { mode: 0o400, signal });
+    await rename(part, path);
+    return true;
+  } finally {
+    claims.release(part);
+    await rm(part, { force: true });
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Takes one attempt through a command prover. It prepares the files (prepare.ts), waits for a slot, runs the
+ * commands (steps.ts), and records what the outcome reveals about the slot's program and GPU.
+ */
+import { type SpareGuard, startSpareGuard } from "../../../process/guarded.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+import type { Proved } from "../../contract/prover.ts";
+import { type Measured, ProverError } from "../../failures/prover-error.ts";
+import { measurementsOf } from "../command-failure.ts";
+import { needsRestart } from "../decisions.ts";
+import type { Slot, Slots } from "../slots.ts";
+import type { Attempt, CommandContext } from "./context.ts";
+import { prepareAttempt, type PreparedAttempt } from "./prepare.ts";
+import { AttemptSteps } from "./steps.ts";
+
+const MAY_QUOTE_SECRETS = "The reason is withheld, because the same program has proved sealed tasks.";
+
+export async function runAttempt(context: CommandContext, attempt: Attempt): Promise<Proved> {
+  const { job, signal, turn } = attempt;
+  const prepared = await prepareAttempt(context, attempt);
+  // Start the command's guard process while waiting for the slot, so that its startup doesn't delay the
+  // proof.
+  const spare = turn && prepared.command.job === undefined ? startSpareGuard(context.env) : undefined;
+  try {
+    await turn?.slot();
+    const waiter = { circuit: job.circuit, signal, onWait: turn?.stalled };
+    return await context.slots.with(waiter, (slot) => proveInSlot(context, prepared, slot, spare));
+  } finally {
+    spare?.discard();
+    // Free the slot now, so that the next proof doesn't wait for large files to be removed.
+    turn?.end();
+  }
+}
+
+async function proveInSlot(
+  context: CommandContext,
+  attempt: PreparedAttempt,
+  slot: Slot,
+  spare: SpareGuard | undefined,
+): Promise<Proved> {
+  const { slots, failedOutputs } = context;
+  const { job, turn } = attempt;
+  const steps = new AttemptSteps(context, attempt, slot);
+  await turn?.begin(steps.loadAllowanceMs);
+  const result = await steps.run(spare).catch((error: unknown) => {
+    if (error instanceof ProverError) return error;
+    throw error;
+  });
+  const { resident } = slot;
+  const isSecret = job.sealed !== undefined || resident?.knows_secrets === true;
+  const measure = (failed: boolean) =>
+    measurementsOf(steps.exits, isSecret, failed ? failedOutputs : undefined);
+  const measured = await measure(result instanceof ProverError);
+  if (result instanceof ProverError)
+    throw Object.assign(handleFailure(context, slot, job, result), { measured });
+
+  const provedAt = performance.now();
+  async function onVerdict(accepted: boolean): Promise<Measured> {
+    if (accepted) steps.calculated?.onAccepted?.();
+    if (accepted) slots.accepted(slot, provedAt);
+    else countFailure(slots, slot, resident, "task");
+    return measure(!accepted);
+  }
+  const calculator = steps.calculated?.calculator;
+  return { ...result, ...(calculator && { calculator }), measured, onVerdict };
+}
+
+/** Records a failed attempt, and returns the error to report to the cluster. */
+function handleFailure(
+  { circuits, slots, problems }: CommandContext,
+  slot: Slot,
+  { circuit, sealed }: ProofJob,
+  error: ProverError,
+): ProverError {
+  // In these cases the program itself works, and restarting it would only load the same key again.
+  if (error.code === "other-program" || error.code === "input-unconfirmed") return error;
+  const { resident } = slot;
+  if (error.code === "not-started") problems.recordStartFailure(circuit, error.message);
+  // A program that responded too early may respond again, which we would mistake for its next job's success.
+  if (resident && circuits.commandOf(circuit)?.strict && error.code === "no-proof") resident.broken = true;
+  // A non-retryable error is caused by the input, so it doesn't count against the program or its GPU.
+  const inCooldown = error.retryable && countFailure(slots, slot, resident, error.fault);
+  const message = resident?.knows_secrets && sealed === undefined ? MAY_QUOTE_SECRETS : error.message;
+  // Blame the machine if the GPU seems broken. Otherwise a task could use up all of its attempts on that GPU
+  // while the others are busy.
+  return error.withMessage(message, inCooldown ? "machine" : error.fault);
+}
+
+/**
+ * Counts a failure or a rejected proof against the program and its GPU. Returns whether the GPU is in
+ * cooldown.
+ */
+function countFailure(
+  slots: Slots,
+  slot: Slot,
+  resident: Slot["resident"],
+  fault: ProverError["fault"],
+): boolean {
+  const inCooldown = fault !== "transient" && slots.failed(slot);
+  if (resident === undefined) return inCooldown;
+  resident.failed_at = [...resident.failed_at, performance.now()];
+  if (needsRestart(fault, resident.failed_at.length) || inCooldown) resident.broken = true;
+  return inCooldown;
+}

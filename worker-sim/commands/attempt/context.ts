@@ -1,0 +1,36 @@
+import type { ArtifactCache } from "../../artifacts/cache.ts";
+import type { ProofJob } from "../../contract/proof-job.ts";
+import type { ProveOptions } from "../../contract/prover.ts";
+import type { ThreadProver } from "../../prover/thread-prover.ts";
+import type { Spectator } from "../../subprocess/run-command.ts";
+import type { CalculatorTrust } from "../calculator-trust.ts";
+import type { CommandCircuits } from "../command-circuits.ts";
+import type { CommandProblems } from "../command-problems.ts";
+import type { FailedOutputs } from "../failed-outputs.ts";
+import type { LongRunningJobs } from "../long-running-jobs.ts";
+import type { Slots } from "../slots.ts";
+import type { WarnOnce } from "../warnings.ts";
+
+/** The parts of a command prover that all of its attempts share. */
+export interface CommandContext {
+  readonly circuits: CommandCircuits;
+  readonly slots: Slots;
+  readonly problems: CommandProblems;
+  readonly longRunning: LongRunningJobs;
+  readonly warnOnce: WarnOnce;
+  readonly cache: ArtifactCache;
+  readonly threads: Pick<ThreadProver, "writeWitness">;
+  readonly trust: CalculatorTrust;
+  readonly env: NodeJS.ProcessEnv;
+  readonly failedOutputs: FailedOutputs | undefined;
+  readonly spectator: Spectator | undefined;
+}
+
+/** One attempt to prove a task. */
+export interface Attempt extends ProveOptions {
+  readonly job: ProofJob;
+  /** The attempt's private working directory, which is initially empty. */
+  readonly directory: string;
+  /** Aborted when the job is stopped or the prover closes. */
+  readonly signal: AbortSignal;
+}

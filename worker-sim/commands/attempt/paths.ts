@@ -1,0 +1,75 @@
+/** The files through which the pool and an attempt's commands communicate. */
+import { join } from "node:path";
+import { hasResultFile } from "../../../src/proofs/systems/catalog.ts";
+import type { Proved } from "../../contract/prover.ts";
+import { INPUTS_FOLDER, OUTPUT_FILE } from "../../prover/downloads/task-files.ts";
+import { externalResult } from "../../results/external-result.ts";
+import type { ExpectedResult } from "../../results/result-completeness.ts";
+import { readResult } from "../../subprocess/read-result.ts";
+import { taskFileValues } from "../placeholders.ts";
+import { statementFields } from "../statement-fields.ts";
+import { WITNESS_FILE } from "../witness-command.ts";
+import type { PreparedAttempt } from "./prepare.ts";
+
+export interface AttemptPaths {
+  readonly input: string;
+  readonly witness: string;
+  readonly proof: string;
+  readonly public: string;
+  /** Set if the circuit's result is a file or directory, which replaces `proof` and `public`. */
+  readonly output?: string;
+  readonly directory: string;
+}
+
+export function pathsOf({ circuit, directory, inputPath }: PreparedAttempt): AttemptPaths {
+  return {
+    input: inputPath,
+    witness: join(directory, WITNESS_FILE),
+    proof: join(directory, "proof.json"),
+    public: join(directory, "public.json"),
+    ...(hasResultFile(circuit.system) && { output: join(directory, OUTPUT_FILE) }),
+    directory,
+  };
+}
+
+/** Returns the value of each placeholder that a command can use, such as `{input}` or `{job}`. */
+export function placeholderValues(
+  attempt: PreparedAttempt,
+  paths: AttemptPaths,
+): Readonly<Record<string, string>> {
+  const { job, circuit, directory, circuitFiles, taskFiles } = attempt;
+  const files = join(directory, INPUTS_FOLDER);
+  return {
+    job: JSON.stringify({
+      task_id: job.task_id,
+      input: paths.input,
+      files,
+      artifacts: circuitFiles,
+      output: join(directory, OUTPUT_FILE),
+      proof: paths.proof,
+      public: paths.public,
+      ...statementFields(circuit, job),
+    }),
+    files,
+    ...circuitFiles,
+    ...paths,
+    ...taskFileValues(taskFiles),
+  };
+}
+
+export interface ExpectedProof extends ExpectedResult {
+  read(stdout: string): Promise<Omit<Proved, "duration_ms">>;
+}
+
+/** Describes where the command must write its result, and how to read it. */
+export function expectedProof({ circuit, command }: PreparedAttempt, paths: AttemptPaths): ExpectedProof {
+  const { output } = paths;
+  return {
+    paths: output === undefined ? [paths.proof, paths.public] : [output],
+    strict: command.strict,
+    read: (stdout: string) =>
+      output === undefined
+        ? readResult(circuit.system, paths, stdout)
+        : externalResult(output, command.empty_output === true),
+  };
+}

@@ -1,0 +1,97 @@
+import { mkdtemp } from "node:fs/promises";
+import { join } from "node:path";
+import type { ArtifactCache } from "../artifacts/cache.ts";
+import type { ProofJob } from "../contract/proof-job.ts";
+import { isPrintedResult } from "../subprocess/read-result.ts";
+import type { Launch } from "../subprocess/run-command.ts";
+import type { CommandCircuits } from "./command-circuits.ts";
+import { changeCosts, type Timings } from "./decisions.ts";
+import { type LongRunningJob, type LongRunningProgram, startLongRunning } from "./long-running-program.ts";
+import type { Slot, Slots } from "./slots.ts";
+import type { WarnOnce } from "./warnings.ts";
+
+interface LongRunningJobsOptions {
+  readonly circuits: CommandCircuits;
+  readonly slots: Slots;
+  readonly cache: ArtifactCache;
+  readonly warnOnce: WarnOnce;
+}
+
+/**
+ * Sends jobs to long-running programs, and remembers across their restarts how each circuit's program
+ * behaves.
+ */
+export class LongRunningJobs {
+  readonly #options: LongRunningJobsOptions;
+  /** Each circuit's latest proving times, with and without loading its key. */
+  readonly #timings = new Map<string, Timings>();
+  /**
+   * The circuits whose program has responded to a job. For these, exiting without a response isn't a success.
+   */
+  readonly #responding = new Set<string>();
+  /** The circuits whose program has reported success in a documented format. */
+  readonly #documented = new Set<string>();
+
+  constructor(options: LongRunningJobsOptions) {
+    this.#options = options;
+  }
+
+  /** Sends a job to the slot's program, starting one if necessary, and waits for the outcome. */
+  async send(
+    slot: Slot,
+    { circuit, sealed }: ProofJob,
+    system: string,
+    launch: Omit<Launch, "directory">,
+    request: Omit<LongRunningJob, "must_answer" | "answers_as_documented">,
+  ): ReturnType<LongRunningProgram["prove"]> {
+    const { circuits, cache, warnOnce } = this.#options;
+    if (slot.resident === undefined) {
+      const directory = await mkdtemp(join(cache.scratch, "program-"));
+      const { done, strict } = circuits.commandOf(circuit) ?? {};
+      const responses = {
+        isResult: (object: unknown) => isPrintedResult(system, object),
+        onIgnored: () => warnOnce(circuit, "ignored"),
+      };
+      const program = startLongRunning({ ...launch, directory }, done, strict ? responses : undefined);
+      slot.resident = { circuit, directory, program, failed_at: [], used: false };
+    }
+    const { resident } = slot;
+    if (sealed !== undefined) resident.knows_secrets = true;
+    const sentAt = performance.now();
+    // Programs built on our clients' helpers take `{job}`, and always respond.
+    const usesHelper =
+      circuits.commandOf(circuit)?.job?.trim() === "{job}" && !circuits.served.get(circuit)?.artifacts.job;
+    const outcome = await resident.program.prove({
+      ...request,
+      must_answer: usesHelper || this.#responding.has(circuit),
+      answers_as_documented: this.#documented.has(circuit),
+    });
+    if (resident.program.answers_jobs) this.#responding.add(circuit);
+    if (outcome.documented) this.#documented.add(circuit);
+    for (const behavior of ["undocumented", "left_open", "one_shot"] as const)
+      if (outcome[behavior]) warnOnce(circuit, behavior);
+    const timing = { [resident.used ? "later_ms" : "first_ms"]: performance.now() - sentAt };
+    if ((outcome.code === 0 && !outcome.retired) || !resident.used)
+      this.#timings.set(circuit, { ...this.#timings.get(circuit), ...timing });
+    // A program may reject a task before it loads its key, so only a success shows that the key is loaded.
+    resident.used ||= outcome.code === 0;
+    return outcome;
+  }
+
+  /**
+   * Implements `Prover.changeCosts`. Only long-running programs have a cost, because only they keep a key
+   * loaded.
+   */
+  switchingCosts(coming: readonly string[]): Record<string, number> | undefined {
+    const { circuits, slots } = this.#options;
+    const longRunning = [...circuits.served.keys()].filter(
+      (name) => circuits.commandOf(name)?.job !== undefined,
+    );
+    if (circuits.served.size < 2 || longRunning.length === 0) return {};
+    const known = new Map(longRunning.map((name) => [name, this.#timings.get(name) ?? {}]));
+    const costs = changeCosts(known, [...slots.loaded, ...coming], slots.count);
+    // Returning undefined suspends prefetching, which is worthwhile only if an upcoming proof can measure a
+    // cost.
+    return costs ?? (coming.length === 0 || coming.some((name) => known.has(name)) ? undefined : {});
+  }
+}

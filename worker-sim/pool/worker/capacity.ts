@@ -1,0 +1,54 @@
+/**
+ * Calculates how many leases a worker may hold.
+ *
+ * A worker registers for more leases than it has proving slots, and uses the extra ones to prefetch. A free
+ * slot then starts its next task immediately, with the files already downloaded, instead of waiting until the
+ * last proof is verified and committed. Heartbeats tell the cluster which leases are only prefetched, so
+ * that it can move those tasks to idle workers.
+ */
+import type { Machine } from "../../machine/admission-control.ts";
+import { LEASES_MAX } from "../decisions.ts";
+import type { JobRunner } from "../jobs/job-runner.ts";
+import type { ClusterView } from "./cluster-view.ts";
+import type { PoolWorkerOptions } from "./options.ts";
+
+const PREFETCH_DEFAULT = 1;
+
+export interface Capacity {
+  /** Returns the number of proofs that may run concurrently. */
+  slots(): number;
+  /** Returns the number of leases that may wait for a slot. */
+  prefetch(): number;
+  /** Returns the total. Each download whose server is down adds one, so that it doesn't block other tasks. */
+  maxLeases(): number;
+}
+
+/**
+ * The job runner depends on the capacity in turn, so `runner` isn't called until the worker has registered.
+ */
+export function createCapacity(
+  options: PoolWorkerOptions,
+  machine: Machine,
+  cluster: ClusterView,
+  runner: () => Pick<JobRunner, "depth" | "stalled">,
+): Capacity {
+  function slots(): number {
+    return Math.min(options.threads - (options.prover.slotsInCooldown ?? 0), machine.max_proofs ?? Infinity);
+  }
+
+  function prefetch(): number {
+    // An older cluster starts a task's time limit when it grants the lease, not when the proof begins. A
+    // prefetched task could then time out while it waits.
+    const needsPhases = options.prefetch_needs_phases === true || machine.max_proofs !== undefined;
+    if (needsPhases && !cluster.tracksPhases) return 0;
+    const depth = cluster.tracksPhases && options.prefetch_adapts ? runner().depth : 1;
+    return (options.prefetch ?? PREFETCH_DEFAULT) * depth;
+  }
+
+  function maxLeases(): number {
+    const stalled = cluster.tracksPhases ? runner().stalled : 0;
+    return Math.min(slots() + prefetch() + stalled, Math.max(LEASES_MAX, slots()));
+  }
+
+  return { slots, prefetch, maxLeases };
+}

@@ -1,0 +1,61 @@
+import type { Registered } from "../../../src/api/workers.ts";
+import type { WorkHints } from "../../../src/client/index.ts";
+
+/** What a worker has learned from the cluster's responses, and whether that knowledge may be out of date. */
+export class ClusterView {
+  /** The WebSocket to the leader, which is opened after the first registration. */
+  hints: WorkHints | undefined;
+  /** The lease period. Undefined until the first registration. */
+  leaseMs: number | undefined;
+  /** Whether the cluster accepted at least one circuit in the last registration. */
+  acceptsCircuits = false;
+  /**
+   * Whether the cluster is new enough to track each lease's phase: fetching, waiting, proving or delivering.
+   */
+  tracksPhases = false;
+  /** Whether the cluster has responded to a pull. */
+  hasPulled = false;
+  /**
+   * Set when the response to a pull or a completion was lost, because it may have granted a lease. The
+   * response to the next heartbeat lists such leases.
+   */
+  mayHaveMissedLease = false;
+  /**
+   * The WebSocket's connection count at the last registration. Set only if the cluster doesn't track phases.
+   */
+  #connectionsWhenOutdated: number | undefined;
+  /** The WebSocket's connection count at the last successful heartbeat. */
+  #connectionsAtHeartbeat = 0;
+
+  recordRegistration(registered: Registered): void {
+    this.leaseMs = registered.lease_ms;
+    this.acceptsCircuits = registered.circuits.length > 0;
+    this.tracksPhases = registered.features?.includes("phases") === true;
+    this.#connectionsWhenOutdated = this.tracksPhases ? undefined : this.#connections || 1;
+  }
+
+  recordHeartbeat(): void {
+    this.mayHaveMissedLease = false;
+    this.#connectionsAtHeartbeat = this.#connections || 1;
+  }
+
+  /**
+   * Whether a cluster that didn't track phases may do so now. An upgrade closes the WebSocket, so the worker
+   * registers again after each reconnection to find out.
+   */
+  get mayBeUpgraded(): boolean {
+    return this.#connectionsWhenOutdated !== undefined && this.#connectionsWhenOutdated < this.#connections;
+  }
+
+  /**
+   * Whether the cluster may have been restored from a backup. A restore closes the WebSocket, and only a
+   * heartbeat's response identifies the cluster, so even an idle worker sends one after each reconnection.
+   */
+  get mayBeRestored(): boolean {
+    return this.#connectionsAtHeartbeat < this.#connections;
+  }
+
+  get #connections(): number {
+    return this.hints?.connections ?? 0;
+  }
+}
