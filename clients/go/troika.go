@@ -1,10 +1,10 @@
 //go:build go1.22
 
-// Package troika is a client for Troika, the job queue for zero-knowledge proofs. [Client] submits tasks and fetches
-// their results, and [Serve] makes a function a prover of the pool.
+// Package troika is a client for Troika, the job queue for zero-knowledge proofs. Use [Client] to submit tasks and
+// fetch their results, and [Serve] to run a function as a prover in a pool.
 //
-// The package is this one file, under the MIT licence. Copy it into a folder named troika in your module, or point a
-// replace directive at a clone. It needs Go 1.22 on Linux or macOS.
+// The package is a single MIT-licensed file. Copy it into a directory named troika in your module, or point a replace
+// directive at a clone. It requires Go 1.22 or later, on Linux or macOS.
 package troika
 
 import (
@@ -47,11 +47,11 @@ import (
 const Version = "0.9.0"
 
 const (
-	answerTime            = 10 * time.Second // The router answers within five seconds, plus the time of a long poll.
-	connectTime           = 6 * time.Second  // The addresses of one name share this time.
+	answerTime            = 10 * time.Second // The router responds within five seconds, plus any long poll.
+	connectTime           = 6 * time.Second  // This is divided among a host's IP addresses.
 	longPollTime          = 25 * time.Second
 	slowRouteTime         = 50 * time.Second
-	checkTime             = 2 * time.Minute // One step of a file's check reads from the store for about a minute.
+	checkTime             = 2 * time.Minute // Each step of a file's hash verification can take about a minute.
 	probeInterval         = 2 * time.Second
 	probeTime             = 3 * time.Second
 	firstPause            = 100 * time.Millisecond
@@ -63,51 +63,52 @@ const (
 	rangeBytes            = 8 << 20
 	batchItemsMax         = 500
 	batchBytesMax         = 5_000_000
-	errorBytesMax         = 1 << 20 // The largest error of Troika lists the missing parts of a file.
-	linksMax              = 40      // As on Linux.
+	errorBytesMax         = 1 << 20 // Troika's largest error lists the missing parts of a file.
+	linksMax              = 40      // Linux follows this many symbolic links.
 )
 
-// A transfer without progress for this long has stalled. Only Troika's own tests change it.
+// stallTime is how long a transfer may make no progress before we retry it. It is a variable so that tests can shorten
+// it.
 var stallTime = time.Minute
 
 var (
 	tokenPattern     = regexp.MustCompile(`^[!-~]+$`)
 	extensionPattern = regexp.MustCompile(`^\.[A-Za-z0-9_-]{1,16}$`)
 	taskIDPattern    = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
-	// A path with such a segment leads to another route.
+	// An empty, "." or ".." path segment would resolve to a different route.
 	emptySegmentPattern = regexp.MustCompile(`/\.{0,2}(/|\?|$)`)
 	hashPattern         = regexp.MustCompile(`[0-9a-f]{64}`)
 	titlePattern        = regexp.MustCompile(`(?is)<title[^>]*>\s*([^<\s][^<]*)</title`)
 )
 
-// Error is a refusal of the cluster, or the lack of a definite answer.
+// Error reports that the cluster rejected a request, or didn't give a definite response.
 type Error struct {
-	// Code is a code of the API, "unreachable" if no address has answered, or "unexpected-answer" for an answer that is
-	// not Troika's.
+	// Code is an API error code, "unreachable" if no address responded, or "unexpected-answer" if the response didn't
+	// come from Troika.
 	Code    string `json:"code"`
 	Message string `json:"detail"`
-	// Status is the HTTP status, or 0.
+	// Status is the HTTP status, or 0 if there is none.
 	Status int `json:"status"`
-	// Retryable says that the same call may succeed later. The request may have had its effect, and it is safe to
-	// submit again.
+	// Retryable reports whether the same call may succeed later. If so, the request may already have taken effect, but
+	// it is safe to resubmit a task.
 	Retryable bool   `json:"retryable"`
 	RequestID string `json:"request_id"`
-	// Fields has each invalid field of the request. Message names only the first one.
+	// Fields lists the request's invalid fields. Message only mentions the first.
 	Fields []FieldError `json:"errors,omitempty"`
-	// Body is the cluster's whole answer. Some codes have more fields there, such as "tasks" of "file-in-use".
+	// Body is the cluster's raw response. Some errors include extra fields, such as "tasks" for "file-in-use".
 	Body json.RawMessage `json:"-"`
 
 	retryAfter time.Duration
 }
 
-// FieldError is an invalid field of a request.
+// FieldError describes one invalid field in a request.
 type FieldError struct {
-	// Pointer says where the field is in the body, like "/input/block".
+	// Pointer is the field's JSON pointer within the request body, such as "/input/block".
 	Pointer string `json:"pointer"`
 	Detail  string `json:"detail"`
 }
 
-// parseProblem returns nil unless the text has a code and a message.
+// parseProblem decodes an API error. It returns nil unless the text contains a code and a message.
 func parseProblem(text []byte) *Error {
 	problem := &Error{Body: text}
 	if json.Unmarshal(text, problem) != nil || problem.Code == "" || problem.Message == "" {
@@ -127,14 +128,15 @@ func (e *Error) isRefusal() bool {
 	return !e.Retryable && e.Code != "unreachable" && e.Code != "unexpected-answer"
 }
 
-// TaskError says that a task has failed, was cancelled or has expired.
+// TaskError reports that a task failed, was canceled or expired.
 type TaskError struct{ Task *Task }
 
 func (e *TaskError) Error() string {
 	return fmt.Sprintf("troika: %s: task %s: %s", e.Task.Status, e.Task.ID, cmp.Or(e.Task.Error, "it finished without a result"))
 }
 
-// BatchError has the error of each item of a batch, and nil for those that were accepted.
+// BatchError reports that some items in a batch weren't accepted. Items has one entry per request, which is nil if it
+// was accepted.
 type BatchError struct{ Items []error }
 
 func (e *BatchError) Error() string {
@@ -148,29 +150,31 @@ func (e *BatchError) Unwrap() []error {
 	return slices.DeleteFunc(slices.Clone(e.Items), func(err error) bool { return err == nil })
 }
 
-// Request is a task to submit. A field with its zero value has the cluster's default.
+// Request is a task to submit. Fields left at their zero value use the cluster's defaults.
 type Request struct {
-	// Input becomes a JSON object. A big.Int, json.Number or json.RawMessage keeps all its digits. An input is refused
-	// if encoding/json would drop one of its big numbers, as in a struct's field of the type map[string]big.Int.
+	// Input is the task's input, and must marshal to a JSON object. big.Int, json.Number and json.RawMessage values
+	// keep their full precision. Submitting fails if encoding/json would silently drop a big number, as it does for a
+	// struct field of type map[string]big.Int.
 	Input any `json:"input"`
 	// Files are the task's files, by name.
 	Files map[string]File `json:"files,omitempty"`
-	// FileBytes are files from memory, by name. They never touch this machine's disk. An entry of the same name in Files
-	// can give one its Extension.
+	// FileBytes holds in-memory files by name. They are never written to the local disk. To set a file's Extension, add
+	// an entry with the same name to Files.
 	FileBytes map[string][]byte `json:"-"`
-	// After has the ids of the parents. The prover gets each result as a file of that name.
+	// After maps names to the IDs of tasks that must complete first. The prover receives each result as a file with
+	// that name.
 	After map[string]string `json:"after,omitempty"`
-	// Expect has values that the proof must state.
+	// Expect specifies the public signals or program output that the proof must have.
 	Expect any `json:"expect,omitempty"`
-	// Sealed has the whole input. Input then has only public signals.
+	// Sealed contains the entire input, encrypted. If you set it, put only public signals in Input.
 	Sealed      *Sealed  `json:"sealed,omitempty"`
 	Name        string   `json:"name,omitempty"`
 	Priority    int      `json:"priority,omitempty"`
 	MaxAttempts int      `json:"max_attempts,omitempty"`
 	Tags        []string `json:"tags,omitempty"`
-	// Requires has labels that the worker must have.
+	// Requires lists the labels that a worker must have to receive the task.
 	Requires map[string]string `json:"requires,omitempty"`
-	// MaxRuntime ends an attempt that proves for longer.
+	// MaxRuntime limits the proving time of each attempt.
 	MaxRuntime time.Duration `json:"-"`
 	// Delay is how long the task waits before a worker may take it.
 	Delay time.Duration `json:"-"`
@@ -181,47 +185,49 @@ type Request struct {
 // Submission is a task that the cluster has accepted.
 type Submission struct {
 	ID string
-	// Existed says that a task with the same content existed already. ID is then that task's.
+	// Existed reports whether an identical task already existed. If so, ID refers to that task.
 	Existed bool
 }
 
-// Sealed is an envelope that you have encrypted with age, in its armored form.
+// Sealed is a task's input, which you have encrypted to Recipient with age and ASCII-armored.
 type Sealed struct {
 	Recipient string `json:"recipient"`
 	Envelope  string `json:"envelope"`
 }
 
-// File has a Path to upload, the ID of a file in the cluster, or a URL with SHA256 and Bytes.
+// File identifies a file in one of three ways: by a local Path to upload, by the ID of a file in the cluster, or by a
+// URL with its SHA256 and Bytes.
 type File struct {
 	Path   string `json:"-"`
 	ID     string `json:"file_id,omitempty"`
 	URL    string `json:"url,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
 	Bytes  int64  `json:"bytes"`
-	// Extension ends the file's path for a prover, like ".json". By default it is that of Path.
+	// Extension is the file extension that the prover sees, such as ".json". It defaults to the extension of Path.
 	Extension string `json:"extension,omitempty"`
 }
 
-// Task has the main fields of a task. [Client.Call] reads the others.
+// Task contains the most commonly used fields of a task. Use [Client.Call] to read the rest.
 type Task struct {
 	ID       string  `json:"task_id"`
 	Circuit  string  `json:"circuit"`
 	Status   string  `json:"status,omitempty"`
 	Progress float64 `json:"progress,omitempty"`
-	// Error says why the task or its last attempt has failed.
+	// Error explains why the task or its last attempt failed.
 	Error string `json:"error,omitempty"`
-	// Proof is the proof, or a [File].
+	// Proof is the proof as JSON. If the result is a file, it decodes to a [File].
 	Proof json.RawMessage `json:"proof,omitempty"`
 	// PublicInputs are the public signals, as decimal numbers.
 	PublicInputs []string `json:"public_inputs"`
-	// PublicValues are the output of a zkVM's program, in hexadecimal.
+	// PublicValues is a zkVM program's output, in hex.
 	PublicValues string `json:"public_values,omitempty"`
-	// Verified is set if the result is a file, and says whether the cluster has verified that. It verifies all others.
+	// Verified reports whether the cluster verifies a result that is a file. It is nil for other results, which are
+	// always verified.
 	Verified *bool `json:"verified,omitempty"`
-	// Name is the name that the task's first submission gave it.
+	// Name is the name given when the task was first submitted.
 	Name string   `json:"name,omitempty"`
 	Tags []string `json:"tags,omitempty"`
-	// CreatedAt is the time of the submission (RFC 3339).
+	// CreatedAt is when the task was submitted, in RFC 3339 format.
 	CreatedAt string `json:"created_at,omitempty"`
 }
 
@@ -229,48 +235,50 @@ func (task *Task) hasEnded() bool {
 	return slices.Contains([]string{"completed", "failed", "cancelled", "expired", "not-found"}, task.Status)
 }
 
-// Filter selects the tasks that meet all its conditions. A field with its zero value is no condition.
+// Filter selects the tasks that match all its fields. Fields left at their zero value are ignored.
 type Filter struct {
-	// Status has statuses, such as "failed", of which a task needs one.
+	// Status selects tasks with any of these statuses, such as "failed".
 	Status  []string
 	Circuit string
-	// WorkerID is a worker that has or had a lease for the task.
+	// WorkerID selects tasks that are or were leased to this worker.
 	WorkerID string
 	Tag      string
-	// Name is the task's exact name. It is a pointer so that an empty name is refused, and does not select all tasks.
-	// A sealed task has no name, and a duplicate keeps the first one.
+	// Name selects tasks with exactly this name. It is a pointer so that an accidentally empty name is rejected instead
+	// of matching every task. Sealed tasks have no name, and a duplicate submission keeps the original name.
 	Name          *string
 	CreatedBefore time.Time
 	CreatedAfter  time.Time
-	// PageSize is the most tasks on one page. It does not limit the whole list.
+	// PageSize is the maximum number of tasks per page. It doesn't limit the total.
 	PageSize int
-	// Cursor continues a list at the NextCursor of an earlier page.
+	// Cursor resumes a listing from the NextCursor of an earlier page.
 	Cursor string
 }
 
-// Page is one page of a list.
+// Page is one page of a task listing.
 type Page struct {
-	// Tasks are its tasks, newest first. There can be none although more pages follow.
+	// Tasks is sorted newest first. It may be empty even if more pages follow.
 	Tasks []*Task `json:"items"`
 	// NextCursor is empty on the last page.
 	NextCursor string `json:"next_cursor"`
 }
 
-// Config describes a cluster.
+// Config specifies how to connect to a cluster.
 type Config struct {
-	// URLs are its addresses. A request goes to the one that has answered last.
+	// URLs lists the cluster's addresses. Each request starts with the one that last responded, and fails over to the
+	// others.
 	URLs  []string
 	Token string
-	// TokenFile replaces Token. It is read for each request.
+	// TokenFile is the path of a file that contains the token. It overrides Token, and is reread for each request.
 	TokenFile string
-	// CAFile has certificate authorities in PEM format, which are trusted beside those of the system and of the
-	// variable SSL_CERT_FILE.
+	// CAFile is the path of a PEM file with CA certificates to trust, in addition to the system's and those in
+	// SSL_CERT_FILE.
 	CAFile string
 }
 
-// Client is safe for concurrent use. Its warnings go to the default logger of log/slog.
+// Client submits and manages tasks. It is safe for concurrent use, and logs warnings to the default log/slog logger.
 type Client struct {
-	// RetryFor is how long a request is repeated after its first failure, a minute by default. Set it before the first call.
+	// RetryFor is how long to keep retrying a request after its first failure. It defaults to one minute. Set it before
+	// making any calls.
 	RetryFor time.Duration
 
 	urls      []string
@@ -281,7 +289,8 @@ type Client struct {
 	probes    *probes
 }
 
-// FromEnv reads TROIKA_URL, TROIKA_TOKEN_FILE or else TROIKA_TOKEN, and NODE_EXTRA_CA_CERTS, as the command line does.
+// FromEnv creates a client from the same environment variables as the CLI: TROIKA_URL, TROIKA_TOKEN_FILE (or else
+// TROIKA_TOKEN) and NODE_EXTRA_CA_CERTS.
 func FromEnv() (*Client, error) {
 	return New(Config{
 		URLs:      strings.Split(cmp.Or(os.Getenv("TROIKA_URL"), "http://localhost:8080"), ","),
@@ -291,12 +300,12 @@ func FromEnv() (*Client, error) {
 	})
 }
 
-// New checks the configuration. It sends no request.
+// New validates config and creates a client. It doesn't contact the cluster.
 func New(config Config) (*Client, error) {
 	c := &Client{RetryFor: time.Minute, tokenFile: config.TokenFile, probes: &probes{latest: map[string]probe{}}}
 	token := strings.TrimSpace(config.Token)
 	if c.tokenFile != "" {
-		// The path is not shown, because it may be the token itself.
+		// Leave the path out of the error, in case the user set it to the token itself.
 		if token = readToken(c.tokenFile); token == "" {
 			return nil, errors.New("troika: TROIKA_TOKEN_FILE must be the path of a readable file that contains only the token")
 		}
@@ -324,23 +333,24 @@ func New(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// This is HTTP/1.1, so a probe has a connection of its own.
+	// This transport uses HTTP/1.1, so a liveness probe never shares a connection with the request that it is checking
+	// on.
 	transport := &http.Transport{
 		Proxy:               func(request *http.Request) (*url.URL, error) { return proxyOf(request.URL) },
 		DialContext:         (&net.Dialer{Timeout: connectTime}).DialContext,
 		TLSClientConfig:     &tls.Config{RootCAs: authorities},
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
-		// Since Go 1.23, a handshake continues after its request has ended.
+		// Since Go 1.23, a handshake continues after its request is canceled, so it needs its own timeout.
 		TLSHandshakeTimeout: stallTime,
 	}
-	// A redirect could take the token to another host.
+	// Don't follow redirects, which could send the token to another host.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	c.http = &http.Client{Transport: transport, CheckRedirect: stay}
 	return c, nil
 }
 
-// loadAuthorities returns nil if those of the system suffice.
+// loadAuthorities returns the system's CAs plus any configured ones, or nil if none are configured.
 func loadAuthorities(caFile string) (*x509.CertPool, error) {
 	certFile := os.Getenv("SSL_CERT_FILE")
 	if caFile == "" && certFile == "" {
@@ -350,7 +360,7 @@ func loadAuthorities(caFile string) (*x509.CertPool, error) {
 	if err != nil {
 		authorities = x509.NewCertPool()
 	}
-	// On macOS, Go does not read this variable by itself.
+	// Load SSL_CERT_FILE ourselves, because Go ignores it on macOS.
 	if text, err := os.ReadFile(certFile); err == nil {
 		authorities.AppendCertsFromPEM(text)
 	}
@@ -373,14 +383,14 @@ func proxyOf(address *url.URL) (*url.URL, error) {
 	return http.ProxyFromEnvironment(&http.Request{URL: address})
 }
 
-// Submit uploads the task's files, submits it, and returns its id. If a task with the same content exists, that one is
-// returned.
+// Submit uploads a task's files, submits the task, and returns its ID. If an identical task already exists, it returns
+// that task's ID instead.
 func (c *Client) Submit(ctx context.Context, circuit string, request Request) (string, error) {
 	submission, err := c.SubmitDetailed(ctx, circuit, request)
 	return submission.ID, err
 }
 
-// SubmitDetailed is like [Client.Submit], and also says whether the task existed already.
+// SubmitDetailed is like [Client.Submit], but also reports whether the task already existed.
 func (c *Client) SubmitDetailed(ctx context.Context, circuit string, request Request) (Submission, error) {
 	items, err := c.prepare(ctx, "", []Request{request})
 	if err != nil {
@@ -394,8 +404,8 @@ func (c *Client) SubmitDetailed(ctx context.Context, circuit string, request Req
 	return answer.submission(), err
 }
 
-// Batch submits any number of tasks, and returns their ids in the same order. If the error is a [*BatchError], the
-// items that were not accepted have an empty id, and the others are tasks now.
+// Batch submits any number of tasks, and returns their IDs in the same order. If the error is a [*BatchError], the
+// items that weren't accepted have an empty ID, and the rest were submitted successfully.
 func (c *Client) Batch(ctx context.Context, circuit string, requests []Request) ([]string, error) {
 	submissions, err := c.BatchDetailed(ctx, circuit, requests)
 	if submissions == nil {
@@ -408,7 +418,7 @@ func (c *Client) Batch(ctx context.Context, circuit string, requests []Request) 
 	return ids, err
 }
 
-// BatchDetailed is like [Client.Batch], and also says of each task whether it existed already.
+// BatchDetailed is like [Client.Batch], but also reports whether each task already existed.
 func (c *Client) BatchDetailed(ctx context.Context, circuit string, requests []Request) ([]Submission, error) {
 	items, err := c.prepare(ctx, circuit, requests)
 	if err != nil {
@@ -449,7 +459,7 @@ func (c *Client) BatchDetailed(ctx context.Context, circuit string, requests []R
 	return submissions, nil
 }
 
-// Get returns a task as it is now.
+// Get returns a task's current state.
 func (c *Client) Get(ctx context.Context, id string) (*Task, error) {
 	var task Task
 	if err := c.send(ctx, &call{method: "GET", path: taskPath(id), accepts: isTask}, c.RetryFor, &task); err != nil {
@@ -458,8 +468,9 @@ func (c *Client) Get(ctx context.Context, id string) (*Task, error) {
 	return &task, nil
 }
 
-// List returns an iterator over the tasks that match, newest first. It fetches each page when it is needed, and ends
-// after an error. [Client.Get] returns a listed task with its result. With Go 1.23, range over the iterator:
+// List returns an iterator over the matching tasks, newest first. It fetches pages on demand, and stops after an error.
+// Listed tasks don't include their proofs; use [Client.Get] for those. With Go 1.23 or later, you can range over the
+// iterator:
 //
 //	for task, err := range client.List(ctx, troika.Filter{Name: &name}) {
 func (c *Client) List(ctx context.Context, filter Filter) func(yield func(*Task, error) bool) {
@@ -483,14 +494,14 @@ func (c *Client) List(ctx context.Context, filter Filter) func(yield func(*Task,
 	}
 }
 
-// Page returns one page of [Client.List], for a service that hands the cursor to its own users. It fails with the code
-// "version-unknown" if the cluster is too old to filter by name.
+// Page returns a single page of [Client.List], which is useful if you expose pagination to your own users. It fails
+// with the code "version-unknown" if the cluster is too old to filter by name.
 func (c *Client) Page(ctx context.Context, filter Filter) (*Page, error) {
 	var page Page
 	if err := c.send(ctx, &call{method: "GET", path: "/api/v1/tasks?" + filter.query(), accepts: isPage}, c.RetryFor, &page); err != nil {
 		return nil, err
 	}
-	// An older router ignores the name, and the caller might go on to delete the tasks of others.
+	// Older routers ignore the name filter. Don't return unrelated tasks, because the caller might delete them.
 	hasOtherName := func(task *Task) bool { return task.Name == "" || task.Name != *filter.Name }
 	if filter.Name != nil && slices.ContainsFunc(page.Tasks, hasOtherName) {
 		return nil, &Error{Code: "version-unknown", Message: "filtering tasks by name requires Troika 0.6.0 or later on the cluster"}
@@ -522,7 +533,7 @@ func (filter Filter) query() string {
 	return query.Encode()
 }
 
-// formatTime returns "" for the zero time.
+// formatTime formats a time as RFC 3339, or returns "" for the zero time.
 func formatTime(instant time.Time) string {
 	if instant.IsZero() {
 		return ""
@@ -561,17 +572,18 @@ func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
 	}
 }
 
-// WaitMany returns an iterator that yields each task once, as it ends. It waits for any number of tasks on four
-// connections, also through outages. With Go 1.23, range over the iterator:
+// WaitMany returns an iterator that yields each task as it finishes. It uses at most four connections for any number of
+// tasks, and keeps waiting through outages. With Go 1.23 or later, you can range over the iterator:
 //
 //	for task, err := range client.WaitMany(ctx, ids, nil) {
 //
-// A task's Status is "completed", "failed", "cancelled", "expired", or "not-found" if no task has the id. Ids are
-// yielded in lower case.
+// Each task's Status is "completed", "failed", "cancelled", "expired", or "not-found" if the ID doesn't exist. IDs are
+// converted to lowercase.
 //
-// While the loop runs, it takes further ids from more, which may be nil. An id that is awaited already is ignored, and
-// one that was yielded can be sent again. The loop ends when more is closed and all tasks are yielded. It also ends with
-// the error of ctx, or with one that a retry would not mend, such as a wrong token. Leaving it ends no task.
+// To add tasks while the loop is running, send their IDs on more, which may be nil. An ID that is still pending is
+// ignored, but you can resend one that has been yielded. The loop finishes once more is closed and all tasks have been
+// yielded. It stops early with ctx.Err() or a non-retryable error, such as an invalid token. Breaking out of the loop
+// doesn't cancel any tasks.
 func (c *Client) WaitMany(ctx context.Context, ids []string, more <-chan string) func(yield func(*Task, error) bool) {
 	return func(yield func(*Task, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -593,34 +605,35 @@ func (c *Client) WaitMany(ctx context.Context, ids []string, more <-chan string)
 	}
 }
 
-// Cancel ends a task, and stops its prover.
+// Cancel cancels a task and stops its prover.
 func (c *Client) Cancel(ctx context.Context, id string) error {
 	return c.send(ctx, &call{method: "POST", path: taskPath(id) + "/cancel", accepts: isTask}, c.RetryFor, nil)
 }
 
-// Retry queues a task again that has failed, was cancelled or has expired.
+// Retry requeues a failed, canceled or expired task.
 func (c *Client) Retry(ctx context.Context, id string) error {
 	return c.send(ctx, &call{method: "POST", path: taskPath(id) + "/retry", accepts: isTask}, c.RetryFor, nil)
 }
 
-// Delete removes a task that has ended, with its input and its result. Cancel an open task first.
+// Delete deletes a finished task, including its input and result. To delete an unfinished task, cancel it first.
 func (c *Client) Delete(ctx context.Context, id string) error {
 	request := &call{method: "DELETE", path: taskPath(id), accepts: isNoContent}
 	err := c.send(ctx, request, c.RetryFor, nil)
-	// An earlier attempt has deleted the task, and its answer was lost.
+	// Assume that an earlier attempt deleted the task, and that its response was lost.
 	if hasCode(err, "task-not-found") && request.hadUnknownOutcome {
 		return nil
 	}
 	return err
 }
 
-// Save writes a result that is a file to path, as [Client.Download] does. Any other result becomes JSON with the task's
-// id, the proof and what it states. snarkjs needs Proof and PublicInputs as two files instead.
+// Save writes a task's result to path. If the result is a file, it behaves like [Client.Download]. Otherwise, it writes
+// a JSON object with the task's ID, proof and public values. For snarkjs, write Proof and PublicInputs to separate
+// files instead.
 func (c *Client) Save(ctx context.Context, task *Task, path string) error {
 	return save(path, func(target io.Writer) error { return c.writeResult(ctx, task, target) })
 }
 
-// Result returns the bytes that [Client.Save] would write. They never touch this machine's disk.
+// Result returns the bytes that [Client.Save] would write, without writing anything to disk.
 func (c *Client) Result(ctx context.Context, task *Task) ([]byte, error) {
 	return collect(func(target io.Writer) error { return c.writeResult(ctx, task, target) })
 }
@@ -629,7 +642,7 @@ func (c *Client) writeResult(ctx context.Context, task *Task, target io.Writer) 
 	if task.Status != "completed" {
 		return &Error{Code: "proof-not-found", Message: fmt.Sprintf("task %s is %s", task.ID, task.Status)}
 	}
-	// A task from a list has no proof.
+	// Tasks returned by List don't include the proof, so fetch it.
 	if len(task.Proof) == 0 {
 		if task, err = c.Get(ctx, task.ID); err != nil {
 			return err
@@ -646,8 +659,9 @@ func (c *Client) writeResult(ctx context.Context, task *Task, target io.Writer) 
 	return json.NewEncoder(target).Encode(result)
 }
 
-// Calldata returns the arguments of the verifier contract for a completed task, as go-ethereum takes them. The circuit
-// needs a key on BN254. The last argument is the N public signals, as [N]*big.Int. The proof comes before it:
+// Calldata returns the verifier contract's arguments for a completed task, ready to pass to go-ethereum. The circuit's
+// key must use BN254. The last argument holds the N public signals, as [N]*big.Int. It is preceded by the proof, whose
+// types depend on the proof system:
 //
 //	Groth16                          [2]*big.Int, [2][2]*big.Int, [2]*big.Int
 //	PLONK                            [24]*big.Int
@@ -664,10 +678,11 @@ func (c *Client) Calldata(ctx context.Context, id string) ([]any, error) {
 
 const wordList = `\[(?:0x[0-9a-f]{64},?)*\]`
 
-// The proof is Groth16's three points, one list, or gnark's bytes. The public signals follow, for PLONK without a comma.
+// calldataPattern captures the proof and the public signals. The proof is three Groth16 points, a flat list, or gnark's
+// byte string. For PLONK, there is no comma between the two parts.
 var calldataPattern = regexp.MustCompile(fmt.Sprintf(`^(%[1]s,\[%[1]s,%[1]s\],%[1]s|%[1]s|0x(?:[0-9a-f]{64})+),?(%[1]s)$`, wordList))
 
-// parseCalldata reads the text of snarkjs, which is not JSON. It returns nil for any other text.
+// parseCalldata parses snarkjs's calldata format, which isn't valid JSON. It returns nil if the text doesn't match.
 func parseCalldata(text string) []any {
 	parts := calldataPattern.FindStringSubmatch(strings.NewReplacer(`"`, "", " ", "").Replace(text))
 	if parts == nil {
@@ -679,7 +694,7 @@ func parseCalldata(text string) []any {
 	case strings.HasPrefix(parts[1], "0x"):
 		proof, _ := hex.DecodeString(parts[1][2:])
 		return []any{proof, arrayOf(signals)}
-	// Only FFLONK's text has no quotes.
+	// Only FFLONK uses a list of unquoted values.
 	case strings.HasPrefix(text, "[0x"):
 		return []any{arrayOf(words), arrayOf(signals)}
 	case len(numbers) == 8:
@@ -698,16 +713,16 @@ func parseWords(text string) (words [][32]byte, numbers []*big.Int) {
 	return words, numbers
 }
 
-// arrayOf returns an array, because the bindings of abigen take no slice for a list of a fixed length.
+// arrayOf converts a slice to an array, because abigen's bindings don't accept slices for fixed-length parameters.
 func arrayOf[Element any](elements []Element) any {
 	array := reflect.New(reflect.ArrayOf(len(elements), reflect.TypeFor[Element]())).Elem()
 	reflect.Copy(array, reflect.ValueOf(elements))
 	return array.Interface()
 }
 
-// Call calls any route, with the same repeats as the other methods. It sends body as JSON unless that is nil, and
-// decodes the answer into result unless that is nil. A *[]byte gets the answer as it is, and a number in an interface
-// becomes a json.Number.
+// Call sends a request to any API route, with the same retries and failover as the other methods. It encodes body as
+// JSON and decodes the response into result; either may be nil. Pass a *[]byte to get the raw response. Numbers decoded
+// into an interface become json.Number.
 func (c *Client) Call(ctx context.Context, method, path string, body, result any) (err error) {
 	request := &call{method: strings.ToUpper(method), path: path, wait: slowRouteTime, accepts: isAnyAnswer, hasUsersPath: true}
 	if _, err := url.ParseRequestURI(path); err != nil || !strings.HasPrefix(path, "/") {
@@ -721,26 +736,27 @@ func (c *Client) Call(ctx context.Context, method, path string, body, result any
 	return c.send(ctx, request, c.RetryFor, result)
 }
 
-// Upload sends the parts of a file that the cluster lacks. The cluster holds the file for a day, or until it is named.
-// Submit and Batch do this by themselves.
+// Upload uploads a file, skipping any parts that the cluster already has. The cluster holds the file for up to a day,
+// until a task or circuit uses it. Submit and Batch upload their files automatically.
 func (c *Client) Upload(ctx context.Context, path string) (File, error) {
 	return c.describeAndUpload(ctx, source{path: path})
 }
 
-// UploadBytes is like [Client.Upload], for bytes in memory.
+// UploadBytes is like [Client.Upload], but uploads content from memory.
 func (c *Client) UploadBytes(ctx context.Context, content []byte) (File, error) {
 	return c.describeAndUpload(ctx, source{content: content, isInMemory: true})
 }
 
-// Download saves a file of the cluster, of which the ID is enough. The path changes only once the hash is right.
+// Download saves a file from the cluster to path. Only the file's ID is required. Nothing is written to path until the
+// hash has been verified.
 //
-// Only you can read a new file, and an existing one keeps its mode. A symbolic link stays, and its target is replaced.
-// A pipe or a device gets the bytes from a temporary file.
+// A new file is readable only by its owner, and an existing file keeps its permissions. Symbolic links are followed. If
+// path is a pipe or a device, the download is staged in a temporary file.
 func (c *Client) Download(ctx context.Context, file File, path string) error {
 	return save(path, func(target io.Writer) error { return c.download(ctx, file, target) })
 }
 
-// DownloadBytes reads a file of the cluster into memory, and checks its hash.
+// DownloadBytes downloads a file into memory and verifies its hash.
 func (c *Client) DownloadBytes(ctx context.Context, file File) ([]byte, error) {
 	return collect(func(target io.Writer) error { return c.download(ctx, file, target) })
 }
@@ -751,34 +767,37 @@ func filePath(id string) string { return "/api/v1/files/" + url.PathEscape(id) }
 const (
 	idsPerPollMax = 5_000
 	longPollsMax  = 3
-	// One more connection takes turns with the tasks that the long polls do not cover.
+	// One extra connection uses short polls to cycle through the tasks that don't fit in the long polls.
 	shortPollTime = time.Second
-	// The pause before a poll lets more ids arrive. It grows with their number, which limits the traffic to 800 kB/s.
+	// We delay each poll briefly so that more IDs can accumulate. The delay grows with the number of IDs, which limits
+	// traffic to 800 kB/s.
 	gatherTime      = 20 * time.Millisecond
 	gatherTimePerID = 50 * time.Microsecond
-	// An older cluster is asked about one task at a time. After this time, it may have been upgraded.
+	// Older clusters can only be polled for one task at a time. We try a batch again after this long, in case the
+	// cluster has been upgraded.
 	fallbackTime = time.Minute
 )
 
-// waits is the state of one WaitMany. Each poll names its tasks, so a lost answer makes it miss none.
+// waits is the state of one WaitMany call. Each poll lists its tasks, so a lost response can't make us miss one.
 type waits struct {
 	client *Client
 	// more is nil once it is closed.
 	more <-chan string
-	// awaited has the ids that are yet to be yielded.
+	// awaited contains the tasks that haven't been yielded yet, keyed by ID.
 	awaited map[string]*awaited
-	// uncovered has the open tasks that are in no long poll, in the order of their turns.
+	// uncovered lists the unfinished tasks that no long poll currently includes, in round-robin order.
 	uncovered                           []string
 	ended                               []*Task
 	finished                            chan *poll
 	pollsStarted, longPolls, shortPolls int
-	// nextPoll fires when the pause before a poll is over. It is nil if no poll is due.
+	// nextPoll fires when it is time to start the next poll. It is nil if none is scheduled.
 	nextPoll      <-chan time.Time
 	fallbackUntil time.Time
 }
 
 type awaited struct {
-	// A poll before firstPoll can report an end from before the task was retried and added again, so it does not count.
+	// firstPoll is the first poll started after the task was added. We ignore earlier polls, whose results may predate
+	// a retry of the task.
 	firstPoll int
 	hasEnded  bool
 }
@@ -788,7 +807,7 @@ type poll struct {
 	ids        []string
 	wait       time.Duration
 	isFallback bool
-	// tasks and err are its outcome.
+	// tasks and err are set when the poll finishes.
 	tasks []*Task
 	err   error
 }
@@ -797,7 +816,7 @@ func (w *waits) add(id string) {
 	if id = strings.ToLower(id); w.awaited[id] != nil {
 		return
 	}
-	// The cluster would refuse the whole poll for one malformed id.
+	// Handle malformed IDs locally, because a single one would make the cluster reject the entire poll.
 	isMalformed := !taskIDPattern.MatchString(id)
 	w.awaited[id] = &awaited{firstPoll: w.pollsStarted, hasEnded: isMalformed}
 	if isMalformed {
@@ -815,8 +834,8 @@ func (w *waits) receive(id string, isOpen bool) {
 	}
 }
 
-// yieldNext starts no poll, so that results do not pile up while the caller is busy. It does receive ids meanwhile,
-// because the body of the loop may send one itself.
+// yieldNext passes the next finished task to the caller. No poll starts until the caller returns, so results don't pile
+// up. We keep receiving IDs in the meantime, because the loop body may send one.
 func (w *waits) yieldNext(yield func(*Task, error) bool) bool {
 	task := w.ended[0]
 	w.ended[0] = nil
@@ -874,7 +893,7 @@ func (w *waits) startPoll(ctx context.Context) {
 	if w.longPolls < longPollsMax {
 		w.longPolls++
 	} else {
-		// The ids stay uncovered, so that the next long poll takes them over and the short polls can stop.
+		// Keep the IDs in uncovered, so that the next long poll picks them up and the short polls can stop.
 		w.uncovered = append(w.uncovered, next.ids...)
 		next.wait = shortPollTime
 		w.shortPolls++
@@ -939,7 +958,7 @@ func (c *Client) pollMany(ctx context.Context, request *poll) ([]*Task, error) {
 	return answer.Ended, err
 }
 
-// pollOne returns the task when it has ended, or after wait.
+// pollOne returns the task once it finishes, or its current state after wait.
 func (c *Client) pollOne(ctx context.Context, id string, wait time.Duration) (*Task, error) {
 	var task Task
 	return &task, c.send(ctx, pollCall(id, wait), forever, &task)
@@ -951,7 +970,7 @@ func pollCall(id string, wait time.Duration) *call {
 
 func notFound(id string) *Task { return &Task{ID: id, Status: "not-found"} }
 
-// prepared is a request whose files are uploaded, and then its outcome.
+// prepared is an encoded request whose files have been uploaded. It also records the result of submitting it.
 type prepared struct {
 	body     []byte
 	held     []string
@@ -959,7 +978,7 @@ type prepared struct {
 	err      error
 }
 
-// outcome is the cluster's answer to a submission, or to an item of a batch.
+// outcome is the cluster's response to a submission, or to one item in a batch.
 type outcome struct {
 	TaskID  string `json:"task_id"`
 	Status  string
@@ -970,7 +989,8 @@ func (o outcome) submission() Submission {
 	return Submission{ID: o.TaskID, Existed: o.Status == "cached"}
 }
 
-// prepare uploads the files. Each task needs a hold of its own on each of them.
+// prepare uploads each request's files and encodes its body. Every task needs its own hold on each file, which keeps
+// the file stored until the task is submitted.
 func (c *Client) prepare(ctx context.Context, circuit string, requests []Request) ([]*prepared, error) {
 	var items []*prepared
 	var held []string
@@ -990,7 +1010,7 @@ func (c *Client) prepare(ctx context.Context, circuit string, requests []Request
 	return items, nil
 }
 
-// uploadFiles replaces the request's paths and bytes with files of the cluster. described caches the hashes of paths.
+// uploadFiles uploads the request's local files, and replaces them with references. described caches hashes by path.
 func (c *Client) uploadFiles(ctx context.Context, request *Request, item *prepared, described map[string]File) (err error) {
 	files, sources := map[string]File{}, map[string]source{}
 	for name, given := range request.Files {
@@ -1021,7 +1041,7 @@ func (c *Client) uploadFiles(ctx context.Context, request *Request, item *prepar
 			}
 			uploaded[file.SHA256], item.held = file, append(item.held, file.ID)
 		}
-		// The extension of a sealed file is in the envelope.
+		// Don't send a sealed file's extension, which belongs in the encrypted envelope.
 		if extension := filepath.Ext(from.path); request.Sealed == nil && extensionPattern.MatchString(extension) {
 			file.Extension = extension
 		}
@@ -1051,17 +1071,17 @@ func encode(circuit string, request Request) (body []byte, err error) {
 		Delay      int64  `json:"delay_ms,omitempty"`
 		Deadline   string `json:"deadline,omitempty"`
 	}{Request: request, Circuit: circuit, Delay: request.Delay.Milliseconds(), Deadline: formatTime(request.Deadline)}
-	// A time without its unit, such as 60, must not mean that there is no limit.
+	// A duration without a unit, such as 60, would round to zero and silently drop the limit.
 	if fields.MaxRuntime = request.MaxRuntime.Milliseconds(); fields.MaxRuntime == 0 && request.MaxRuntime != 0 {
 		return nil, errors.New("troika: MaxRuntime must be at least a millisecond")
 	}
 	return json.Marshal(fields)
 }
 
-// marshalExactly is json.Marshal, except that it drops no number. The methods of big.Int need a pointer, so encoding/json
-// writes {} for one that is not addressable. Different inputs would then become one task.
+// marshalExactly is like json.Marshal, but never silently drops a number. big.Int's methods have pointer receivers, so
+// encoding/json writes {} for one that isn't addressable. Different inputs would then be deduplicated into one task.
 func marshalExactly(name string, value any) (json.RawMessage, error) {
-	// This comes first because it also refuses cycles.
+	// Marshal first, because that rejects cycles before droppedType can recurse into them.
 	text, err := json.Marshal(value)
 	if err != nil || droppedType(reflect.ValueOf(value)) == nil {
 		return text, err
@@ -1105,7 +1125,8 @@ func droppedType(value reflect.Value) reflect.Type {
 	return nil
 }
 
-// addressableCopy returns a pointer to a deep copy, in which all is addressable but the values of maps with a fixed type.
+// addressableCopy returns a pointer to a deep copy of value. Everything in it is addressable, except the elements of
+// maps whose type we can't change.
 func addressableCopy(value reflect.Value) reflect.Value {
 	pointer := reflect.New(value.Type())
 	pointer.Elem().Set(value)
@@ -1113,7 +1134,8 @@ func addressableCopy(value reflect.Value) reflect.Value {
 	return pointer
 }
 
-// makeAddressable replaces what value refers to with copies, so the caller's data stays as it is.
+// makeAddressable makes the big numbers inside value addressable. It copies whatever value refers to, so the caller's
+// data isn't modified.
 func makeAddressable(value reflect.Value) {
 	kind := value.Kind()
 	switch {
@@ -1133,7 +1155,7 @@ func makeAddressable(value reflect.Value) {
 	case kind == reflect.Map:
 		value.Set(copyMap(value, value.Type()))
 	case value.Elem().Kind() == reflect.Map && value.Type().NumMethod() == 0:
-		// An empty interface can hold a map of another type, whose values can be pointers.
+		// An empty interface can hold any type, so substitute a map whose elements can be pointers.
 		value.Set(copyMap(value.Elem(), reflect.MapOf(value.Elem().Type().Key(), reflect.TypeFor[any]())))
 	default:
 		if pointer := addressableCopy(value.Elem()); pointer.Type().AssignableTo(value.Type()) {
@@ -1171,7 +1193,7 @@ func membersOf(value reflect.Value) (members []reflect.Value) {
 	return members
 }
 
-// hidesFieldsBehindNumber says whether a struct embeds a big.Int, whose promoted marshaler omits the other fields.
+// hidesFieldsBehindNumber reports whether a struct embeds a big.Int, whose promoted marshaler omits the other fields.
 func hidesFieldsBehindNumber(value reflect.Value) bool {
 	if value.Kind() != reflect.Struct || !value.CanAddr() || !value.CanInterface() {
 		return false
@@ -1192,15 +1214,16 @@ func isMarshaler(kind reflect.Type) bool {
 	return kind.Implements(reflect.TypeFor[json.Marshaler]()) || kind.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-// needsMarshaler says whether a struct has its content only in private fields, like big.Int. A type that is defined as
-// big.Int even lacks its methods.
+// needsMarshaler reports whether a struct can only be encoded by a marshaler because, like big.Int, it has no exported
+// fields. This includes types defined as big.Int, which don't inherit its methods.
 func needsMarshaler(kind reflect.Type) bool {
 	numbers := []reflect.Type{reflect.TypeFor[big.Int](), reflect.TypeFor[big.Rat](), reflect.TypeFor[big.Float]()}
 	isOpaque := !slices.ContainsFunc(reflect.VisibleFields(kind), reflect.StructField.IsExported)
 	return isOpaque && (isMarshaler(reflect.PointerTo(kind)) || slices.ContainsFunc(numbers, kind.ConvertibleTo))
 }
 
-// submitChunk notes the outcome in each item, and returns those without a definite one. An error is an outage.
+// submitChunk sends one batch request, records each item's outcome, and returns the items that need a retry. An error
+// means that the cluster is unavailable or ctx is done.
 func (c *Client) submitChunk(ctx context.Context, items []*prepared) (again []*prepared, err error) {
 	bodies := make([][]byte, len(items))
 	for index, item := range items {
@@ -1231,7 +1254,7 @@ func (c *Client) submitChunk(ctx context.Context, items []*prepared) (again []*p
 
 const fileBytesMax int64 = 64_000_000_000
 
-// source has the bytes of an upload.
+// source is the content to upload, either a local file or bytes in memory.
 type source struct {
 	path       string
 	content    []byte
@@ -1246,7 +1269,7 @@ func (from source) describe() (File, error) {
 		if err == nil && !info.Mode().IsRegular() {
 			return File{}, fmt.Errorf("troika: %s is not a regular file", from.path)
 		}
-		// The cluster would refuse the file too, but only after minutes of hashing.
+		// Fail early, instead of hashing for minutes only to have the cluster reject the file.
 		if err == nil && info.Size() > fileBytesMax {
 			message := fmt.Sprintf("the file exceeds the limit of %d bytes", fileBytesMax)
 			return File{}, &Error{Code: "too-large", Message: message, Status: http.StatusRequestEntityTooLarge}
@@ -1300,7 +1323,7 @@ func (c *Client) upload(ctx context.Context, from source, file File) (File, erro
 	}
 	file.ID = state.ID
 	err := c.sendParts(ctx, from, file, state.PartBytes, state.Missing)
-	// Another upload of the same bytes was faster.
+	// A concurrent upload of the same contents finished first, which counts as success.
 	if hasCode(err, "file-complete") {
 		err = nil
 	}
@@ -1337,7 +1360,7 @@ func (c *Client) sendParts(ctx context.Context, from source, file File, partByte
 			}()
 		}
 		group.Wait()
-		// A part is repeated alone, because a slow link may be the reason.
+		// Retry failed parts one at a time, in case they failed because they were sharing a slow link.
 		for index, put := range puts {
 			if !sent[index] {
 				if err := c.send(ctx, put, c.RetryFor, nil); err != nil {
@@ -1349,8 +1372,9 @@ func (c *Client) sendParts(ctx context.Context, from source, file File, partByte
 	return nil
 }
 
-// release ends holds that no task will take over, so that they keep no secret. The bytes stay a while for the next try.
-// It returns false if the cluster does not answer. The holds then end by themselves.
+// release drops the holds on uploaded files that no task will use, so that private data doesn't linger. The cluster
+// keeps the contents for a while in case the caller retries. It returns false if the cluster doesn't respond, in which
+// case the holds eventually expire.
 func (c *Client) release(ctx context.Context, ids []string, cause error) bool {
 	keep, retryFor := 10*time.Minute, c.RetryFor
 	if failure, _ := cause.(*Error); ctx.Err() != nil || (failure != nil && !failure.isRefusal()) {
@@ -1371,7 +1395,7 @@ func (c *Client) release(ctx context.Context, ids []string, cause error) bool {
 	return true
 }
 
-// download reads a file range by range. The cluster's first answer supplies a size or a hash that file lacks.
+// download fetches a file in ranges and verifies its hash. A missing size or hash is taken from the first response.
 func (c *Client) download(ctx context.Context, file File, target io.Writer) error {
 	if file.ID == "" {
 		return errors.New("troika: the file has no ID, so it isn't stored in the cluster")
@@ -1380,7 +1404,7 @@ func (c *Client) download(ctx context.Context, file File, target io.Writer) erro
 	for offset, size := int64(0), cmp.Or(max(file.Bytes, 0), rangeBytes); offset < size; {
 		get := &call{method: "GET", path: filePath(file.ID), offset: offset, length: min(rangeBytes, size-offset), accepts: isFileBytes}
 		got, err := c.answerTo(ctx, get, c.RetryFor)
-		// An empty file has no range.
+		// No range is valid for an empty file.
 		if offset == 0 && hasCode(err, "range-not-satisfiable") {
 			break
 		} else if err != nil {
@@ -1399,7 +1423,7 @@ func (c *Client) download(ctx context.Context, file File, target io.Writer) erro
 	return nil
 }
 
-// collect returns the bytes only when write has succeeded.
+// collect buffers the output of write, and returns it only if write succeeds.
 func collect(write func(io.Writer) error) ([]byte, error) {
 	content := bytes.NewBuffer([]byte{})
 	if err := write(content); err != nil {
@@ -1408,7 +1432,7 @@ func collect(write func(io.Writer) error) ([]byte, error) {
 	return content.Bytes(), nil
 }
 
-// save changes path only when write has succeeded. Until then, the bytes are in a file that only its owner may read.
+// save stages the output of write in a private temporary file, and only updates path if write succeeds.
 func save(path string, write func(io.Writer) error) error {
 	old, err := os.Stat(path)
 	if err == nil && old.IsDir() {
@@ -1437,7 +1461,7 @@ func save(path string, write func(io.Writer) error) error {
 	if canReplace {
 		defer os.Remove(partial.Name())
 	} else {
-		// Without a name, the file is gone even if the process is killed while it waits for a pipe's reader.
+		// Unlink the file now, so that it is cleaned up even if we are killed while waiting for a pipe's reader.
 		os.Remove(partial.Name())
 	}
 	if err := write(partial); err != nil {
@@ -1451,14 +1475,14 @@ func save(path string, write func(io.Writer) error) error {
 	return overwrite(path, partial)
 }
 
-// resolveLinks also follows a link whose target does not exist yet, unlike filepath.EvalSymlinks.
+// resolveLinks follows symbolic links. Unlike filepath.EvalSymlinks, it works even if the target doesn't exist yet.
 func resolveLinks(path string) string {
 	for range linksMax {
 		target, err := os.Readlink(path)
 		if err != nil {
 			break
 		}
-		// filepath.Join would resolve ".." without regard to folders that are links.
+		// Avoid filepath.Join, which resolves ".." lexically. That is wrong if a parent directory is a symbolic link.
 		if folder, _ := filepath.Split(path); !filepath.IsAbs(target) {
 			target = folder + target
 		}
@@ -1484,7 +1508,8 @@ func replace(path string, old os.FileInfo, partial *os.File) error {
 	if err := os.Rename(partial.Name(), path); err != nil {
 		return err
 	}
-	// The caller may delete the task next, so the new name must survive a power cut. Not every file system can sync a folder.
+	// The caller may delete the task next, so the rename must survive a power failure. Ignore errors, because some file
+	// systems can't sync a directory.
 	name, _ := filepath.Split(path)
 	if folder, err := os.Open(name + "."); err == nil {
 		folder.Sync()
@@ -1493,7 +1518,8 @@ func replace(path string, old os.FileInfo, partial *os.File) error {
 	return nil
 }
 
-// A writable file cannot be replaced if it is mounted into a container, or if it or its folder is another user's.
+// isNotReplaceable reports whether we should fall back to writing in place. A file can be writable but not replaceable
+// if it is mounted into a container, or if it or its directory belongs to another user.
 func isNotReplaceable(err error) bool {
 	return errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EROFS)
 }
@@ -1519,7 +1545,8 @@ func overwrite(path string, partial *os.File) error {
 	return errors.Join(err, target.Close())
 }
 
-// standardStream returns stdout or stderr if it is this file. Opening /dev/stdout fails for a socket, and would truncate a log.
+// standardStream returns os.Stdout or os.Stderr if file refers to one of them. We can't just reopen /dev/stdout,
+// because that fails for a socket and would truncate a log file.
 func standardStream(file os.FileInfo) *os.File {
 	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
 		if own, err := stream.Stat(); err == nil && os.SameFile(own, file) {
@@ -1529,30 +1556,30 @@ func standardStream(file os.FileInfo) *os.File {
 	return nil
 }
 
-// call is a request, with what its attempts have found so far.
+// call is a request, along with the state that carries over between its attempts.
 type call struct {
 	method, path string
 	body         []byte
-	// accepts recognises the route's answer among those with a status of 2xx.
+	// accepts reports whether a 2xx response really came from this Troika route.
 	accepts func(*answer) bool
-	// wait is how much longer than others the route may take.
+	// wait is added to the normal timeout, for long polls and slow routes.
 	wait time.Duration
-	// offset and length ask for these bytes of a file.
+	// offset and length select the byte range of a download.
 	offset, length int64
 	// An error with fallbackCode is not retried, because the caller has a fallback.
 	fallbackCode string
-	// hasUsersPath is set by Call. Other paths are built from ids and names.
+	// hasUsersPath is true for paths passed to Call, as opposed to those that we build from IDs and names.
 	hasUsersPath bool
 
 	key    string
 	stalls int
-	// hadUnknownOutcome says that an attempt has failed that may have had its effect.
+	// hadUnknownOutcome is true if a failed attempt may still have taken effect.
 	hadUnknownOutcome bool
 }
 
 func (request *call) isPart() bool { return strings.Contains(request.path, "/parts/") }
 
-// idleLimit is how long an attempt may go without progress. The whole attempt has no limit.
+// idleLimit returns how long an attempt may go without progress. Its total duration is unlimited.
 func (request *call) idleLimit() time.Duration {
 	switch {
 	case request.isPart():
@@ -1565,7 +1592,7 @@ func (request *call) idleLimit() time.Duration {
 	return answerTime + request.wait + min(sendingTime, stallTime)
 }
 
-// send decodes the first definite answer into result, unless that is nil.
+// send sends a request with retries, and decodes the response into result unless result is nil.
 func (c *Client) send(ctx context.Context, request *call, retryFor time.Duration, result any) error {
 	got, err := c.answerTo(ctx, request, retryFor)
 	if err != nil {
@@ -1574,7 +1601,7 @@ func (c *Client) send(ctx context.Context, request *call, retryFor time.Duration
 	return decode(got.body, result)
 }
 
-// answerTo repeats a request at each address in turn, until there is a definite answer.
+// answerTo cycles through the addresses until the request succeeds, is rejected, or runs out of time for retries.
 func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Duration) (*answer, error) {
 	if !request.hasUsersPath && emptySegmentPattern.MatchString(request.path) {
 		return nil, &Error{Code: "invalid-request", Message: `an ID or circuit name must not be empty, "." or ".."`}
@@ -1608,7 +1635,7 @@ func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Dura
 			if hasCode(failure, "unreachable", "unexpected-answer", "commit-outcome-unknown") {
 				request.hadUnknownOutcome = true
 			}
-			// All addresses have the same rate limit.
+			// All addresses share the rate limit, so don't try the others.
 			if failure.Code == "rate-limited" {
 				break
 			}
@@ -1619,7 +1646,8 @@ func (c *Client) answerTo(ctx context.Context, request *call, retryFor time.Dura
 	}
 }
 
-// outranks chooses the failure of a round that decides whether and when to retry, and that the caller sees.
+// outranks reports whether e takes precedence over another address's error. The highest-ranking error determines
+// whether and when we retry, and is the one that the caller sees.
 func (e *Error) outranks(other *Error) bool {
 	switch {
 	case e.Retryable != other.Retryable:
@@ -1649,13 +1677,14 @@ func decode(body []byte, result any) error {
 	return decoder.Decode(result)
 }
 
-// answer is what Troika has answered, or a proxy, a gateway or a login page in its place.
+// answer is a buffered HTTP response. It may have come from a proxy, gateway or login page instead of Troika.
 type answer struct {
 	*http.Response
 	body []byte
 }
 
-// has says whether the body is a JSON object with this field, of the JSON type that begins with one of these characters.
+// has reports whether the body is a JSON object with this field. firstCharacters specifies the field's type by listing
+// the characters that its value may start with.
 func (a *answer) has(field, firstCharacters string) bool {
 	var fields map[string]json.RawMessage
 	return json.Unmarshal(a.body, &fields) == nil && len(fields[field]) > 0 && strings.IndexByte(firstCharacters, fields[field][0]) >= 0
@@ -1668,7 +1697,8 @@ const (
 	jsonPositive = "123456789"
 )
 
-// Gateways set X-Request-ID too, so the body decides wherever there is one.
+// The following functions recognize Troika's responses. They go by the body whenever there is one, because gateways
+// also set X-Request-ID.
 func isTask(a *answer) bool       { return a.has("task_id", jsonString) && a.has("status", jsonString) }
 func isEndedTasks(a *answer) bool { return a.has("ended", jsonList) && a.has("not_found", jsonList) }
 func isStoredPart(a *answer) bool { return a.has("file_id", jsonString) }
@@ -1696,16 +1726,16 @@ func hasOutcomes(count int) func(*answer) bool {
 	}
 }
 
-// isAnyAnswer recognises the answer of a route that the user has chosen.
+// isAnyAnswer recognizes Troika's response for an arbitrary route, as used by Call.
 func isAnyAnswer(a *answer) bool {
 	method := a.Request.Method
 	isRead := method == "HEAD" || (method == "GET" && len(a.body) > 0)
-	// Proofs, metrics and exports have no field request_id.
+	// Proofs, metrics and exports don't have a request_id field.
 	isDocument := isRead && a.Header.Get("X-Request-ID") != "" && !strings.HasPrefix(a.Header.Get("Content-Type"), "text/html")
 	return isDocument || isNoContent(a) || (method == "GET" && isFileBytes(a)) || a.has("request_id", jsonString)
 }
 
-// problem returns the error if it is one of Troika's.
+// problem returns the API error in the response, or nil if it doesn't contain one from Troika.
 func (a *answer) problem() *Error {
 	var kind struct{ Type string }
 	if a.StatusCode < 300 || json.Unmarshal(a.body, &kind) != nil || !strings.HasPrefix(kind.Type, "urn:troika:problem:") {
@@ -1717,7 +1747,8 @@ func (a *answer) problem() *Error {
 // sha256 returns the hash of the whole file, which is its ETag.
 func (a *answer) sha256() string { return hashPattern.FindString(a.Header.Get("ETag")) }
 
-// position returns where the body begins in its file, or else -1, and the size of that file.
+// position returns the body's offset within the file, and the file's total size. The offset is -1 if Content-Range is
+// invalid.
 func (a *answer) position() (offset, size int64) {
 	if a.StatusCode != 206 {
 		return 0, int64(len(a.body))
@@ -1728,7 +1759,7 @@ func (a *answer) position() (offset, size int64) {
 	return offset, size
 }
 
-// isRange says whether the body has the bytes from the request's offset, and no others.
+// isRange reports whether the body starts at the requested offset and stays within the requested length.
 func (a *answer) isRange(request *call) bool {
 	offset, size := a.position()
 	return offset == request.offset && int64(len(a.body)) <= request.length && (len(a.body) > 0 || size == 0)
@@ -1739,17 +1770,17 @@ func (a *answer) retryAfter() time.Duration {
 	return time.Duration(min(max(seconds, 0), 3600)) * time.Second
 }
 
-// summary shows a foreign answer in one line, without characters that a terminal would interpret.
+// summary describes a non-Troika response in one line, with control characters removed.
 func (a *answer) summary() string {
 	text := string(a.body)
 	if location := a.Header.Get("Location"); location != "" && a.StatusCode/100 == 3 {
-		// The query of a login page can hold a credential.
+		// Drop the query string, because a login URL may contain a credential.
 		page, _, _ := strings.Cut(location, "?")
 		text = "a redirect to " + page
 	} else if title := titlePattern.FindStringSubmatch(text); title != nil {
 		text = title[1]
 	}
-	// An error page can repeat the request's headers.
+	// Redact the token, because an error page may echo the request's headers.
 	if token, hasToken := strings.CutPrefix(a.Request.Header.Get("Authorization"), "Bearer "); hasToken {
 		text = strings.ReplaceAll(text, token, "[token]")
 	}
@@ -1771,7 +1802,8 @@ func (c *Client) attempt(ctx context.Context, address string, request *call) (*a
 	if context.Cause(ctx) == errStalled {
 		request.stalls++
 	}
-	// A network that has lost one connection has often lost the idle ones too, and each would cost another timeout.
+	// If the network dropped this connection, it probably dropped the idle ones too. Close them, or each would cost
+	// another timeout.
 	if err != nil && (context.Cause(ctx) == errStalled || ctx.Err() == context.DeadlineExceeded) {
 		c.http.CloseIdleConnections()
 	}
@@ -1779,7 +1811,7 @@ func (c *Client) attempt(ctx context.Context, address string, request *call) (*a
 		text := fmt.Sprintf("is not trusted (%v): %s", untrusted.Err, certificateAdvice(untrusted.Err))
 		return nil, &Error{Code: "unreachable", Message: describeFailure(address, text)}
 	}
-	// A download keeps the bytes that have arrived, and asks for the rest.
+	// If a download is interrupted, keep the bytes that arrived. The caller will request the rest.
 	hasProgressed := got != nil && got.StatusCode == 206 && request.length > 0 && len(got.body) > 0
 	if err != nil && !hasProgressed {
 		text := "is unreachable: " + explain(cmp.Or(context.Cause(ctx), errors.Unwrap(err), err), address)
@@ -1826,7 +1858,7 @@ func certificateAdvice(err error) string {
 	return "set Config.CAFile (or NODE_EXTRA_CA_CERTS, with FromEnv) to the path of the CA's certificate"
 }
 
-// judge returns nil if Troika has answered that the request has succeeded.
+// judge converts a response to an error, or returns nil if it is a successful response from Troika.
 func judge(address string, request *call, got *answer) *Error {
 	status := got.StatusCode
 	if status/100 == 2 && request.accepts(got) {
@@ -1836,17 +1868,17 @@ func judge(address string, request *call, got *answer) *Error {
 		return &Error{Code: "unexpected-answer", Message: describeFailure(address, "ignored the byte range; check that your proxy forwards the Range header"), Status: status}
 	}
 	if problem := got.problem(); problem != nil {
-		// Other errors ask for a second too, but an election takes less.
+		// Ignore Retry-After for other errors. They ask for a full second, but a leader election takes less.
 		if hasCode(problem, "overloaded", "rate-limited") {
 			problem.retryAfter = got.retryAfter()
 		}
 		return problem
 	}
 	text := fmt.Sprintf("returned HTTP %d, but not from Troika (check the address and any proxy): %s", status, got.summary())
-	// Some proxies answer 404 while they have no host.
+	// Some proxies return 404 while they have no backend available.
 	isRetryable := status >= 499 || slices.Contains([]int{404, 408, 429}, status)
 	failure := &Error{Code: "unexpected-answer", Message: describeFailure(address, text), Status: status, Retryable: isRetryable}
-	// Cloudflare's pages for 502 and 504 ask for minutes, however short the outage is.
+	// Ignore Retry-After for other statuses. Cloudflare's 502 and 504 pages ask for minutes, even for a brief outage.
 	if status == 429 || status == 503 {
 		failure.retryAfter = got.retryAfter()
 	}
@@ -1862,14 +1894,15 @@ func describeFailure(address, text string) string {
 	return address + " " + text
 }
 
-// exchange calls progress whenever bytes have moved. If the answer breaks off, it returns the beginning with the error.
+// exchange performs one HTTP request, calling progress whenever bytes are sent or received. If the response is
+// interrupted, it returns the partial body along with the error.
 func (c *Client) exchange(ctx context.Context, address string, request *call, progress func()) (*answer, error) {
 	sent, err := http.NewRequestWithContext(ctx, request.method, address+request.path, nil)
 	if err != nil {
 		return nil, err
 	}
 	if len(request.body) > 0 {
-		// With GetBody, net/http repeats a request by itself if its idle connection was closed.
+		// Setting GetBody lets net/http retry automatically if the server has closed an idle connection.
 		sent.GetBody = func() (io.ReadCloser, error) {
 			return io.NopCloser(watchedReader{bytes.NewReader(request.body), progress}), nil
 		}
@@ -1901,7 +1934,7 @@ func (c *Client) exchange(ctx context.Context, address string, request *call, pr
 	if response.StatusCode >= 300 {
 		reader = io.LimitReader(reader, errorBytesMax)
 	} else if request.length > 0 {
-		// A proxy that ignores the range must not fill the memory.
+		// Limit memory use, in case a proxy ignores the range and sends the entire file.
 		reader = io.LimitReader(reader, max(request.length+1, errorBytesMax))
 	}
 	body := bytes.NewBuffer(make([]byte, 0, request.length+bytes.MinRead))
@@ -1919,8 +1952,8 @@ func (w watchedReader) Read(buffer []byte) (int, error) {
 	return w.reader.Read(buffer)
 }
 
-// watch asks a host whether it lives, because a slow answer looks like silence. If no host answers, the own link is the
-// likelier cause.
+// watch probes the host while a request is in flight, to tell a dead host from a slow response. It only abandons the
+// request if another host responds, because otherwise our own network is the more likely cause.
 func (c *Client) watch(ctx context.Context, address string, abandon context.CancelCauseFunc) {
 	isAlternative := func(other string) bool { return other != address && ctx.Err() == nil && c.lives(other) }
 	for sleep(ctx, probeInterval) == nil {
@@ -1930,7 +1963,7 @@ func (c *Client) watch(ctx context.Context, address string, abandon context.Canc
 	}
 }
 
-// probes has the latest probe of each address.
+// probes caches the latest liveness probe of each address.
 type probes struct {
 	sync.Mutex
 	latest map[string]probe
@@ -1941,7 +1974,8 @@ type probe struct {
 	isAnswered func() bool
 }
 
-// lives shares one probe among all requests that ask within probeInterval, so the probe has none of their contexts.
+// lives reports whether the address responds to /livez. Callers within probeInterval share one probe, so it doesn't use
+// any caller's context.
 func (c *Client) lives(address string) bool {
 	c.probes.Lock()
 	shared := c.probes.latest[address]
@@ -1958,9 +1992,10 @@ func (c *Client) lives(address string) bool {
 	return shared.isAnswered()
 }
 
-// currentToken keeps the last token while the file is missing or empty, as during a replacement.
+// currentToken rereads the token file, if any. It keeps the previous token while the file is missing or empty, as it
+// may be while it is being replaced.
 func (c *Client) currentToken() string {
-	// A second read of a pipe would block.
+	// Only reread regular files, because reading a pipe again would block.
 	if info, err := os.Stat(c.tokenFile); err == nil && info.Mode().IsRegular() {
 		if token := readToken(c.tokenFile); token != "" {
 			c.token.Store(token)
@@ -1976,13 +2011,14 @@ func readToken(path string) string {
 	return string(tokenPattern.Find(text))
 }
 
-// backoff pauses between repeats. Its time counts from the first failure, because an upload can fail after any time.
+// backoff implements exponential backoff. The retry period starts at the first failure, because an upload may run for a
+// long time before failing.
 type backoff struct {
 	retryFor, nextPause time.Duration
 	until               time.Time
 }
 
-// pause returns an error if the request is not to be repeated.
+// pause sleeps until the next retry, or returns an error if the request shouldn't be retried.
 func (b *backoff) pause(ctx context.Context, failure *Error) error {
 	isFirstFailure := b.until.IsZero()
 	if isFirstFailure {
@@ -2011,19 +2047,19 @@ func sleep(ctx context.Context, duration time.Duration) error {
 	}
 }
 
-// A prover returns or wraps one of these errors to say whose fault a failure is. Any other error spends one of the
-// task's attempts.
+// A prover can return or wrap one of these errors to indicate what caused a failure. Other errors normally count toward
+// the task's MaxAttempts.
 var (
-	// ErrNoProof fails the task at once, because no machine can prove its input.
+	// ErrNoProof means that the input can't be proved on any machine. The task fails immediately.
 	ErrNoProof = errors.New("the input cannot be proved")
-	// ErrMachine spends no attempt, and the pool starts the program anew.
+	// ErrMachine means that this machine is at fault. The attempt doesn't count, and the pool restarts the prover.
 	ErrMachine = errors.New("this machine cannot prove the task")
-	// ErrTransient spends no attempt, because the cause will pass.
+	// ErrTransient means that the failure is temporary. The attempt doesn't count.
 	ErrTransient = errors.New("temporary failure")
 )
 
-// OtherProgramError says that the prover has another program than the job's ProgramVkey names. The task spends no
-// attempt, and the pool pauses the circuit.
+// OtherProgramError reports that the prover's zkVM program doesn't match the job's ProgramVkey. The attempt doesn't
+// count, and the pool pauses the circuit.
 type OtherProgramError struct{ OwnKey, CircuitKey string }
 
 func (e *OtherProgramError) Error() string {
@@ -2033,40 +2069,42 @@ func (e *OtherProgramError) Error() string {
 // Unwrap returns [ErrTransient].
 func (e *OtherProgramError) Unwrap() error { return ErrTransient }
 
-// Job is one attempt at a task. The pool deletes the task's files when the attempt has ended.
+// Job is one attempt to prove a task. The pool deletes the task's files when the attempt finishes.
 type Job[Input any] struct {
-	// Input is the task's input. One that doesn't match the type has no proof. A number in an interface is a json.Number.
+	// Input is the task's decoded input. If it doesn't match this type, the task fails with [ErrNoProof]. Numbers
+	// decoded into an interface become json.Number.
 	Input  Input  `json:"-"`
 	TaskID string `json:"task_id"`
-	// InputPath is the file with the input. If that was given by its URL, it is only here.
+	// InputPath is the path of the input file. An input that was submitted by URL is only available here, not in Input.
 	InputPath string `json:"input"`
-	// Files is the folder with the task's files and its parents' results, by name.
+	// Files is the directory that contains the task's files and its parents' results, each under its name.
 	Files string `json:"files"`
-	// Artifacts has the paths of the circuit's files, by name.
+	// Artifacts maps the names of the circuit's files to their paths.
 	Artifacts map[string]string `json:"artifacts"`
-	// Output is where to write the result of an external circuit, as a file or a folder.
+	// Output is where to write the result of an external circuit, as a file or a directory.
 	Output string `json:"output"`
-	// Proof is where to write a proof that the cluster verifies. For a zkVM, the file has the whole result as a JSON object.
+	// Proof is where to write a proof that the cluster verifies. For a zkVM, write the entire result here as a JSON
+	// object.
 	Proof string `json:"proof"`
 	// Public is where to write the public signals of that proof.
 	Public string `json:"public"`
-	// ProgramVkey is the key of the zkVM program that the circuit is registered with, as "0x…". It is empty for other
-	// circuits, and under a pool before 0.6.0.
+	// ProgramVkey is the key of the circuit's registered zkVM program, as 0x-prefixed hex. It is empty for other
+	// circuits, and with pools older than 0.6.0.
 	ProgramVkey string `json:"program_vkey"`
-	// Expect is the task's condition on the public values of a zkVM, or nil if the pool names none.
+	// Expect is the task's condition on a zkVM program's public values, or nil if the pool didn't provide one.
 	Expect *Expect `json:"expect"`
 }
 
-// Expect is a condition on the public values of a zkVM. One field is set, as "0x…". The cluster refuses a proof that
-// misses the condition, so a prover can check it first and save the proof.
+// Expect is a condition on a zkVM program's public values. Exactly one field is set, as 0x-prefixed hex. The cluster
+// rejects proofs that don't satisfy it, so check it before proving to avoid wasted work.
 type Expect struct {
 	// SHA256 is the hash of the public values.
 	SHA256 string `json:"sha256"`
-	// Prefix is what the public values begin with.
+	// Prefix is the required prefix of the public values.
 	Prefix string `json:"prefix"`
 }
 
-// JobForTest makes a job for a unit test of a prover, with all its paths in directory. Write the task's files into
+// JobForTest creates a job for unit-testing a prover, with all its paths inside directory. Write the task's files into
 // Files, and add the circuit's files to Artifacts.
 func JobForTest[Input any](directory string, input Input) (Job[Input], error) {
 	job := Job[Input]{
@@ -2086,8 +2124,8 @@ func JobForTest[Input any](directory string, input Input) (Job[Input], error) {
 	return job, cmp.Or(os.MkdirAll(job.Files, 0o700), os.WriteFile(job.InputPath, text, 0o600))
 }
 
-// File returns the path of a file of the task, or of the result of its parent with this name. If the task lacks it, the
-// error wraps [ErrNoProof].
+// File returns the path of the input file or parent result with this name. If there is none, the error wraps
+// [ErrNoProof].
 func (job Job[Input]) File(name string) (string, error) {
 	path := filepath.Join(job.Files, name)
 	_, err := os.Stat(path)
@@ -2097,23 +2135,25 @@ func (job Job[Input]) File(name string) (string, error) {
 	return path, err
 }
 
-// Progress shows clients how far the proof is, from 0 to 1.
+// Progress reports the proof's progress to clients, as a fraction from 0 to 1.
 func (job Job[Input]) Progress(share float64) {
-	// The first line break ends an unfinished line, such as that of a progress bar.
+	// The leading newline terminates any partial line, such as a progress bar.
 	fmt.Fprintf(os.Stderr, "\nprogress %.3f\n", min(max(share, 0), 1))
 }
 
-// Serve calls prove for each task, until the pool closes stdin. The entry in the provers file must have "job": "{job}".
-// Give it "strict": true too.
+// Serve runs a long-lived prover, calling prove for each task until the pool closes stdin. The prover's entry in the
+// provers file must include "job": "{job}", and should also set "strict": true.
 //
-// The function writes its result to the paths of the [Job]. An error or a panic fails only its attempt. Clients can read
-// the message, so keep secrets out of it. The working directory is restored after each job.
+// The prove function must write its result to the paths in the [Job]. An error or panic only fails the current attempt.
+// Clients can read the error message, so keep secrets out of it. The working directory is restored after each job.
 //
-// If the function runs a program, set the command's Stderr to os.Stderr, and return or wrap its [exec.ExitError]. The
-// pool then judges the failure as if it had run that program itself, except that only [ErrNoProof] fails a task at once.
+// If prove runs another program, set the command's Stderr to os.Stderr, and return or wrap its [exec.ExitError]. The
+// pool then classifies the failure as if it had run that program itself, except that only [ErrNoProof] fails a task
+// immediately.
 //
-// From this call on, all that the process prints to stdout goes to stderr, and its stdin is empty. Before the call,
-// print no JSON object to stdout: the pool would take it for an answer.
+// Serve uses stdin and stdout to talk to the pool, so the rest of the process sees an empty stdin and has its stdout
+// redirected to stderr. Don't print a JSON object to stdout before calling Serve, because the pool would mistake it for
+// a response.
 func Serve[Input any](prove func(Job[Input]) error) error {
 	empty, err := os.Open(os.DevNull)
 	if err != nil {
@@ -2134,15 +2174,15 @@ func Serve[Input any](prove func(Job[Input]) error) error {
 			return errors.New(`troika: this prover's entry in the provers file must include "job": "{job}"`)
 		}
 		if job.Expect != nil && *job.Expect == (Expect{}) {
-			job.Expect = nil // A later pool may know further conditions.
+			job.Expect = nil // Ignore any conditions that a newer pool may add.
 		}
 		answer := []byte("{}")
 		if failure := runJob(prove, job); failure != nil {
 			answer = failedAnswer(failure)
 		}
-		// The pool deletes the task's folder. If the first directory is gone too, the answer still holds.
+		// Leave the task's directory, which the pool is about to delete. The response is valid even if this fails.
 		_ = os.Chdir(home)
-		// The first line break ends what the program may have printed before this call.
+		// The leading newline terminates any partial line that the program printed before calling Serve.
 		if _, err := fmt.Fprintf(answers, "\n%s\n", answer); err != nil {
 			return err
 		}
@@ -2163,7 +2203,7 @@ func runJob[Input any](prove func(Job[Input]) error, job Job[Input]) (err error)
 		}
 		decoder := json.NewDecoder(bytes.NewReader(text))
 		decoder.UseNumber()
-		// The decoder's own message can quote a secret value.
+		// Don't use the decoder's error message, which may quote a private value.
 		if err, mismatch := decoder.Decode(&job.Input), new(json.UnmarshalTypeError); errors.As(err, &mismatch) {
 			return fmt.Errorf("%w: its field %q doesn't match the type %s", ErrNoProof, mismatch.Field, mismatch.Type)
 		} else if err != nil {
@@ -2175,10 +2215,11 @@ func runJob[Input any](prove func(Job[Input]) error, job Job[Input]) (err error)
 
 func failedAnswer(failure error) []byte {
 	if child := new(exec.ExitError); errors.As(failure, &child) && len(child.Stderr) > 0 {
-		// Cmd.Output keeps the child's stderr, in which the pool looks for a fault of the machine.
+		// Cmd.Output captures the child's stderr. Forward it, because the pool scans stderr for signs of a machine
+		// fault.
 		fmt.Fprintf(os.Stderr, "\n%s\n", child.Stderr)
 	}
-	const endBytes = 4_000 // The pool limits the length of an answer.
+	const endBytes = 4_000 // The pool limits the size of a response.
 	message := failure.Error()
 	if len(message) > 2*endBytes {
 		message = strings.ToValidUTF8(message[:endBytes]+" … "+message[len(message)-endBytes:], "")
@@ -2191,7 +2232,7 @@ func failedAnswer(failure error) []byte {
 	return answer
 }
 
-// exitCode is negative for a signal.
+// exitCode maps an error to the exit code that we report to the pool. A negative code is a signal number.
 func exitCode(err error) int {
 	var child *exec.ExitError
 	var path *os.PathError
@@ -2203,13 +2244,13 @@ func exitCode(err error) int {
 	case errors.Is(err, ErrTransient):
 		return 75
 	case errors.As(err, new(*exec.Error)), errors.As(err, &path) && path.Op == "fork/exec":
-		// A shell gives this code to a program that it cannot start, and the pool blames the machine for it.
+		// Shells use 127 for a program that can't be started, and the pool treats it as a machine fault.
 		return 127
 	case errors.As(err, &child) && child.ProcessState != nil:
 		if status, ok := child.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 			return -int(status.Signal())
 		}
-		// Another program may mean something else by 65, which would fail the task for good.
+		// Don't forward 65. It would fail the task permanently, and the child may mean something else by it.
 		if child.ExitCode() != 65 {
 			return child.ExitCode()
 		}
@@ -2217,8 +2258,8 @@ func exitCode(err error) int {
 	return 1
 }
 
-// divert points a standard stream at target, also for C libraries, child processes and loggers that have kept
-// os.Stdout. It returns what the stream was before.
+// divert redirects a standard file descriptor to target, and returns the original stream. Working at this level also
+// covers C libraries, child processes and loggers that have saved os.Stdout.
 func divert(stream, target int) (*os.File, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -2227,7 +2268,8 @@ func divert(stream, target int) (*os.File, error) {
 		return nil, err
 	}
 	syscall.CloseOnExec(before)
-	// Neither Dup2 nor Dup3 exists on all platforms. Dup takes the lowest free number, which is the one just closed.
+	// Neither Dup2 nor Dup3 is available on every platform. Dup returns the lowest free descriptor, so we close the one
+	// that we want first.
 	syscall.Close(stream)
 	if taken, err := syscall.Dup(target); taken != stream {
 		return nil, cmp.Or(err, errors.New("another goroutine opened a file at the same time"))

@@ -34,7 +34,7 @@ type defined big.Int
 
 func (byValue) String() string { return "a number" }
 
-// legacy has a marshaler that encoding/json does not call for a value. Its fields are sent instead.
+// legacy has a pointer-receiver marshaler, which encoding/json doesn't call for a value. Its fields are sent instead.
 type legacy struct{ A int }
 
 func (*legacy) MarshalJSON() ([]byte, error) { return []byte(`"other"`), nil }

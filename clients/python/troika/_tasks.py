@@ -1,4 +1,4 @@
-"""Reads, lists and changes the tasks that the cluster has."""
+"""Reads, lists and modifies existing tasks."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ from ._exchange import Answer
 from ._requests import instant_of, segment_of
 
 WAIT_S_MAX = 25
-# The cluster answers a long poll at its end, so the answer needs some time beyond a wait's timeout.
+# Extra time after a wait's timeout for the final long poll's response to arrive.
 LAST_ANSWER_S = 2
 FAILED_STATUSES = ("failed", "cancelled", "expired")
 ENDED_STATUSES = ("completed", *FAILED_STATUSES)
 
 
 class Filters(TypedDict, total=False):
-    """The conditions of a list. A task must meet all of them.
+    """The filters for `list`. A task must match all of them.
 
     Attributes:
-        status: One status, or any of several.
-        name: The exact name.
-        worker_id: A worker that has or had the task.
-        page_size: How many tasks one request fetches. It does not limit the list.
+        status: A status, or a list of statuses to match any of.
+        name: The task's exact name.
+        worker_id: A worker that the task is or was assigned to.
+        page_size: How many tasks to fetch per request. This doesn't limit the total.
     """
 
     status: str | Sequence[str]
@@ -60,12 +60,18 @@ def deadline_after(timeout: float | None) -> float:
 
 
 def grace_of(timeout: float | None) -> float:
-    """The seconds that a wait's last answer has. A timeout of 0 asks for one answer, which may take as long as any."""
+    """Returns how many seconds past the deadline we wait for the final response.
+
+    A timeout of 0 means "check once", so that request gets the normal amount of time to respond.
+    """
     return LAST_ANSWER_S if timeout is not None and timeout > 0 else math.inf
 
 
 def query_of(filters: Mapping[str, Any]) -> dict[str, str]:
-    """Refuses what the cluster would ignore, because the caller may delete all tasks of the list."""
+    """Converts filters to query parameters.
+
+    We reject any filter that the cluster would ignore, because the caller might delete every task that is listed.
+    """
     query: dict[str, str] = {}
     for name, value in filters.items():
         if name not in Filters.__annotations__:
@@ -128,12 +134,12 @@ class Tasks:
         try:
             await self._channel.send(call)
         except Refused as error:
-            # An attempt whose answer was lost may have deleted the task.
+            # An earlier attempt may have deleted the task, even though its response was lost.
             if error.code != "task-not-found" or not call.may_have_had_effect:
                 raise
 
     async def page(self, query: Mapping[str, str], cursor: str | None = None) -> Page:
-        """A page can be empty although more follow."""
+        """Fetches one page of tasks, which may be empty even if more pages follow."""
         parameters = query if cursor is None else {**query, "cursor": cursor}
         path = f"/api/v1/tasks?{urlencode(parameters, quote_via=quote)}"
         answer = await self._channel.send(Call("GET", path, _read_page))
