@@ -1,4 +1,4 @@
-/** snarkjs's `fullProve` and `prove`, on a cluster. */
+/** Implements snarkjs's `fullProve` and `prove` by submitting tasks to a cluster. */
 import type { RegisteredCircuit } from "../src/api/circuits.ts";
 import { hasCode } from "../src/client/errors.ts";
 import { readSignals, toElement } from "../src/proofs/signal-input.ts";
@@ -16,7 +16,10 @@ import { type Order, runTask } from "./run-task.ts";
 import { readSettings, type Settings } from "./settings.ts";
 import type { FileArgument, ProofResult } from "./types.ts";
 
-/** A larger input travels as a file. A task has at most 1 MiB, and sealing adds a third. */
+/**
+ * Larger inputs are uploaded as a file. A task is limited to 1 MiB, and sealing makes the input a third
+ * larger.
+ */
 const INLINE_BYTES_MAX = 256_000;
 
 interface Call {
@@ -64,7 +67,8 @@ async function proveOn(
       throw error;
     forgetCircuits(settings.client);
     if (error.code !== "invalid-request") return run();
-    // If a newer build rejected the input, this reports the outdated key instead.
+    // The input may have been rejected because the circuit was rebuilt. In that case, this lookup throws a
+    // more helpful error about the outdated key.
     await findCircuit(settings, wanted, signal);
     throw error;
   });
@@ -73,7 +77,10 @@ async function proveOn(
   return { proof: proof as ProofResult["proof"], publicSignals: public_inputs as string[] };
 }
 
-/** The cluster refuses a number above 2^53, which JSON may have rounded. snarkjs takes it as it is. */
+/**
+ * Converts integers beyond 2^53 to bigints. snarkjs accepts such numbers, but the cluster rejects them
+ * because JSON parsing may have rounded them.
+ */
 function withBigInts(value: unknown): unknown {
   if (Number.isInteger(value) && !Number.isSafeInteger(value)) return BigInt(value as number);
   if (Array.isArray(value)) return value.map(withBigInts);

@@ -12,7 +12,10 @@ export const taskId = z
   .uuid({ error: ({ input }) => taskIdMessage(input) })
   .transform((text) => text.toLowerCase());
 
-/** Task id, number of the lease for this task, and a secret of 16 hex digits. Older leases have no secret. */
+/**
+ * A lease ID consists of the task ID, the lease's number within that task, and a secret of 16 hex digits.
+ * Older leases have no secret.
+ */
 export const LEASE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\.[1-9]\d{0,15}(\.[0-9a-f]{16})?$/;
 
 const waitSentence = `must be a number of seconds from 0 to ${WAIT_S_MAX}`;
@@ -81,12 +84,12 @@ export const idempotencyKey = z
   .string()
   .regex(/^[\x21-\x7e]{1,255}$/, { error: "must be 1 to 255 printable characters without spaces" });
 
-/** A time in a request, as milliseconds since 1970. */
+/** An RFC 3339 timestamp in a request, parsed into Unix milliseconds. */
 export const instant = z.iso
   .datetime({ offset: true, error: 'must be an RFC 3339 time, like "2027-01-31T12:00:00Z"' })
   .transform((text) => Date.parse(text));
 
-/** The type in the OpenAPI document of a field that its handler checks, such as a proof. */
+/** The OpenAPI type for a field that is validated by its handler instead of a schema, such as a proof. */
 export const ANY_OBJECT = { type: "object", additionalProperties: true } as const;
 
 /** RFC 3339, UTC, with milliseconds. */
@@ -133,8 +136,8 @@ export function listOf<Item extends z.ZodType>(item: Item) {
 }
 
 /**
- * A schema for each field of a record, and any others. With `satisfies`, a field that is new in the record does not compile until
- * the schema declares it or lists it as `Hidden`.
+ * Requires a schema for each field of a record, and allows extra ones. When used with `satisfies`, adding a
+ * field to the record is a compile error until the schema declares it or lists it as `Hidden`.
  */
 export type SchemasOf<Record, Hidden extends keyof Record = never> = {
   readonly [Name in Exclude<keyof Record, Hidden> as Required<Record>[Name] extends never
@@ -142,7 +145,10 @@ export type SchemasOf<Record, Hidden extends keyof Record = never> = {
     : Name]-?: z.ZodType;
 } & { readonly [name: string]: z.ZodType };
 
-/** Recognizes what JavaScript puts in a URL when a program passes something other than the ID. */
+/**
+ * Returns the error message for an invalid task ID. It adds a hint for values such as `undefined` and
+ * `[object Promise]`, which mean that JavaScript code passed the wrong thing.
+ */
 function taskIdMessage(given: unknown): string {
   if (typeof given === "object" && given !== null && !Array.isArray(given))
     return "must be a UUID, not an object; await the submission, and pass the task_id field of its response";

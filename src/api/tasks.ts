@@ -42,7 +42,10 @@ export const taskName = z.string().min(1).max(NAME_CHARACTERS_MAX);
 
 const REQUIRED_LABELS_MAX = 8;
 
-/** Checks the names first: zod would report each of a million labels, and drop one that is called `__proto__`. */
+/**
+ * The labels in a task's `requires`. We check the keys before zod does, because it would report an error for
+ * each of a million labels, and silently drop one named `__proto__`.
+ */
 export const requiredLabels = z.preprocess(
   (given: Readonly<Record<string, string>>, context) => {
     const names = typeof given === "object" && given !== null ? Object.keys(given) : [];
@@ -115,7 +118,7 @@ type SubmissionOptions = z.input<typeof submissionOptions>;
 export interface MerkleSubmission extends SubmissionOptions {
   /** 1 to 1,000 leaves of 1 to 64 hex digits each, `0x` optional. */
   readonly leaves: readonly string[];
-  /** Zero-based; 0 by default. */
+  /** The zero-based index of the leaf to prove. Defaults to 0. */
   readonly leaf_index?: number;
 }
 
@@ -211,7 +214,10 @@ const workerFilter = identifier
     "A worker that holds or has held a lease on the task. A pool's ID also matches the workers that run its commands.",
   );
 
-/** The filter refuses unknown fields, because a condition that is ignored selects more tasks. */
+/**
+ * The filter for a bulk action. Unknown fields are rejected, because ignoring a condition would select too
+ * many tasks.
+ */
 const condition = z.strictObject({
   status: z.union([taskStatus, z.array(taskStatus).min(1)]).optional(),
   circuit: identifier.optional(),
@@ -293,7 +299,10 @@ export const groth16Proof = z
 
 const logIndex = z.int().min(1);
 
-/** Fields without a value are absent. Old clients rely on the order of the fields. */
+/**
+ * A task as the API returns it. Fields without a value are omitted. Older clients rely on the order of the
+ * fields.
+ */
 export const taskView = z.object({
   task_id: z.uuid(),
   status: taskStatus,
@@ -389,7 +398,7 @@ export const taskView = z.object({
 } satisfies SchemasOf<shown.TaskSummary, "v" | "sequence" | "input_bytes" | "losses_max" | "grants">);
 export type TaskView = z.output<typeof taskView>;
 
-/** `GET /api/v1/tasks/{id}` */
+/** The response to `GET /api/v1/tasks/{id}`. */
 export const taskAnswer = taskView
   .extend({ success: z.literal(true), request_id: z.string() })
   .meta({ id: "TaskAnswer" });

@@ -1,7 +1,7 @@
 /**
- * Sends one request and repeats it until there is a definite response. It tries every address in turn, beginning with the one
- * that answered last. After a refused connection, a stopped replica, a 503 or a silent host, it tries the next address. Every call
- * must therefore be safe to repeat, by its own id or by an idempotency key.
+ * Sends requests with retries and failover. We start with the address that last succeeded, and move to the
+ * next one after a refused connection, a stopped replica, a 503 or an unresponsive host. Every request must
+ * therefore be idempotent, either through its own ID or through an idempotency key.
  */
 import { isLoopback } from "../api/loopback.ts";
 import { transferMs } from "../api/transfer-time.ts";
@@ -23,55 +23,73 @@ import { SilentHosts } from "./silent-hosts.ts";
 import type { PartBody } from "./stalls.ts";
 
 export interface ClientOptions {
-  /** One or more addresses of the router or of replicas, separated by commas. */
+  /** The URL of the cluster or of a replica. For failover, list several, separated by commas. */
   readonly url?: string;
   readonly urls?: readonly string[];
-  /** A function is asked for each call, so that the token can be replaced. */
+  /**
+   * The API token. To rotate it without recreating the client, pass a function, which is called for each
+   * request.
+   */
   readonly token?: string | (() => string);
   readonly fetch?: typeof fetch;
-  /** A Worker's service binding to Troika, such as `env.TROIKA`. It replaces `fetch`, and needs no `url`. */
+  /**
+   * In a Cloudflare Worker, a service binding to Troika, such as `env.TROIKA`. It overrides `fetch`, and
+   * makes `url` optional.
+   */
   readonly binding?: { fetch(url: string, init?: never): Promise<unknown> };
-  /** How long a call is repeated after its first failure. The default is 15 s. */
+  /** How long to keep retrying a call after its first failure. Defaults to 15 seconds. */
   readonly retry_for_ms?: number;
-  /** Receives the warnings about a submission. By default, each distinct one goes to `console.warn` once. */
+  /**
+   * Called with each warning about a submission. By default, each distinct warning is logged once with
+   * `console.warn`.
+   */
   readonly onWarning?: (warning: string) => void;
 }
 
 export const RETRY_FOR_MS = 15_000;
-/** The client waits longer than the router's own timeout, so that the router's response arrives. */
+/**
+ * The timeout for one attempt. It is longer than the router's own timeout, so that we receive the router's
+ * error.
+ */
 const ANSWER_MS = 10_000;
-/** A binding ignores the host. With `localhost`, a deployment would apply no rate limit, and would answer although it has no tokens. */
+/**
+ * A placeholder, since service bindings ignore the host. It must not be `localhost`, for which the cluster
+ * skips rate limits and serves requests even if no tokens are configured.
+ */
 const BINDING_URL = "https://troika";
 const UNBOUND_FETCH =
   "`fetch` was detached from its object. To use a service binding, pass `binding: env.TROIKA`";
 
 export interface Call {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** The path includes the query. If it is a function, it is called for each attempt. */
+  /** The path and query string. A function is called again for each attempt. */
   readonly path: string | (() => string);
   readonly body?: unknown;
   /** A body that is not JSON. */
   readonly bytes?: ArrayBuffer;
-  /** A body that is a part of a file. */
+  /** One part of a file upload, to send as the body. */
   readonly part?: PartBody;
-  /** How Troika's answer is recognised. By default, it has a `request_id`. */
+  /** How to recognize Troika's response. By default, it must contain a `request_id`. */
   readonly expects?: Expected;
   readonly headers?: Readonly<Record<string, string>>;
   /** Additional time for the response, for example for a long poll. */
   readonly wait_ms?: number;
-  /** The timeout applies only until the response begins. Its body can take any time. */
+  /** If true, the timeout only covers the response headers, and the body may take any amount of time. */
   readonly streamed?: boolean;
   /** Returns true for responses outside 2xx that are not errors. */
   readonly accept?: (response: Response) => boolean;
   readonly signal?: AbortSignal | undefined;
   readonly retry_for_ms?: number | undefined;
-  /** A time until which the call is repeated in any case. The last attempt is made then. */
+  /** Keep retrying until at least this time, regardless of `retry_for_ms`, and make a final attempt then. */
   readonly repeat_until?: number | undefined;
-  /** After the time `at`, an address has only `grace_ms` to answer, and silence ends the call. */
+  /**
+   * A soft deadline. After `at`, each address has only `grace_ms` to respond, and a timeout stops further
+   * retries.
+   */
   readonly timeout?: { readonly at: number; readonly grace_ms: number };
-  /** Called after each attempt that has failed. */
+  /** Called after each failed attempt. */
   readonly onFailure?: (error: ClientError) => void;
-  /** Called with the reason before each repeat. */
+  /** Called with the error message before each retry. */
   readonly onTrouble?: ((reason: string) => void) | undefined;
 }
 
@@ -97,7 +115,7 @@ export function fetchOf({ binding, fetch: own }: ClientOptions): typeof fetch {
   return binding === undefined ? (own ?? clusterFetch()) : (binding.fetch.bind(binding) as typeof fetch);
 }
 
-/** How long an attempt that begins now waits for its answer. */
+/** Returns the timeout for an attempt that starts now. */
 function patienceOf({ wait_ms = 0, timeout }: Call, { body }: Prepared): number {
   const usual_ms = wait_ms + ANSWER_MS + (typeof body === "string" ? transferMs(body.length) : 0);
   return timeout ? Math.min(usual_ms, Math.max(0, timeout.at - Date.now()) + timeout.grace_ms) : usual_ms;
@@ -110,7 +128,7 @@ export function authorization({ token }: ClientOptions): Readonly<Record<string,
 }
 
 export function pause(ms: number, shared: AbortSignal | undefined): Promise<void> {
-  // Node 20 warns of a leak if more than ten calls listen to the same signal.
+  // Use a derived signal, because Node 20 warns about a leak if one signal has more than ten listeners.
   const signal = shared && AbortSignal.any([shared]);
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
@@ -128,7 +146,7 @@ export function pause(ms: number, shared: AbortSignal | undefined): Promise<void
 
 const warned = new Set<string>();
 
-/** Warns once for each address in this process. */
+/** Warns, once per host, if the token would cross the network unencrypted. */
 function warnOfPlainHttp(urls: readonly string[]): void {
   for (const url of urls) {
     if (!/^http:/i.test(url)) continue;
@@ -141,7 +159,10 @@ function warnOfPlainHttp(urls: readonly string[]): void {
   }
 }
 
-/** Deletes something. If an attempt's answer was lost and the repeat finds nothing to delete, the first attempt has succeeded. */
+/**
+ * Sends a DELETE request. If an attempt's response is lost and the retry fails with `missing`, we assume that
+ * the earlier attempt succeeded.
+ */
 export async function deleting(
   channel: Channel,
   call: Pick<Call, "path" | "signal" | "retry_for_ms">,
@@ -161,9 +182,12 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   if (options.token !== undefined) warnOfPlainHttp(urls);
   const send = fetchOf(options);
   const silentHosts = new SilentHosts(() => fallback?.known ?? urls, send);
-  /** Calls that have left a silent host. They leave no second one, because their own work may be what keeps a host from answering. */
+  /**
+   * Calls that have already abandoned an unresponsive host. Each call does that only once, because the call
+   * itself may be what keeps the host too busy to respond.
+   */
   const moved = new WeakSet<Call>();
-  /** Calls that have met silence after their timeout. */
+  /** Calls with an attempt that timed out after their deadline. They aren't retried. */
   const overdue = new WeakSet<Call>();
   let preferred = 0;
 
@@ -171,10 +195,10 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     if (options.fetch === undefined && !urls.some((url) => /^(?:https?:|\/)/i.test(url))) {
       throw notSent(`the address ${urls[0]} must start with http:// or https://`);
     }
-    // The error of `fetch` would quote the password.
+    // Check this ourselves, because the error from `fetch` would include the password.
     if (isNodeFetch(send) && urls.some((url) => /^\w+:\/\/[^/]*@/.test(url)))
       throw notSent("the address must not contain a user name or password; use a token instead");
-    // Such a path would reach another route, for example the list of all tasks.
+    // An empty or dot segment would resolve to a different route, such as the list of all tasks.
     if (/^\/[^?]*\/\.{0,2}(\/|\?|$)/.test(pathOf(path)))
       throw notSent("an ID or name is empty or consists only of dots");
     const headers = {
@@ -195,7 +219,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   }
 
   async function attempt(url: string, call: Call, request: Prepared): Promise<Response | ClientError> {
-    // A streamed part has a limit on the time without progress instead.
+    // A streamed upload times out when it stops making progress, instead of after a fixed time.
     const is_watched = call.part !== undefined && isNodeFetch(send);
     const own = new AbortController();
     const timeout_ms = patienceOf(call, request);
@@ -217,7 +241,7 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
         withBody(call, { ...request, signal }, own),
       );
       const is_wanted = response.ok || call.accept?.(response) === true;
-      // The complete body is read here, so that a connection error in it counts as a failed request.
+      // Read the entire body here, so that a connection error partway through counts as a failed attempt.
       const content = is_wanted && !call.streamed ? await contentOf(response) : undefined;
       if (is_wanted && isExpected(call.expects ?? "request_id", response, content)) return response;
       const token = request.headers.authorization?.slice("Bearer ".length).trim();
@@ -235,19 +259,22 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
     }
   }
 
-  /** Tries every address once. Returns the first response, or an error of a server rather than a connection error. */
+  /**
+   * Tries each address once, and returns the first successful response. If all fail, it prefers a server's
+   * error to a connection error.
+   */
   async function round(
     call: Call,
     request: Prepared,
     urls: readonly string[],
   ): Promise<Response | ClientError> {
     let failure: ClientError | undefined;
-    // Other calls change the preferred address while this one waits.
+    // Take a copy, because concurrent calls may change the preferred address.
     const first = preferred;
     for (let i = 0; i < urls.length; i++) {
       const index = (first + i) % urls.length;
       const url = urls[index] ?? "";
-      // The attempts before this one may have taken long.
+      // Skip an address that the fallback dropped while we were trying the earlier ones.
       if (fallback?.urls.includes(url) === false) continue;
       const result = await attempt(url, call, request);
       if (!(result instanceof ClientError)) {
@@ -258,7 +285,8 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
       fallback?.lost(url, result);
       // The other addresses belong to the same service and have the same rate limit.
       if (result.code === "rate-limited") return result;
-      // A proxy speaks only for its own address.
+      // A non-retryable error from Troika is final. An unexpected response may have come from a proxy in
+      // front of this one address, so in that case we still try the others.
       if (!result.retryable && result.code !== "unexpected-answer") return result;
       if (!failure?.retryable || (failure.code === "unreachable" && result.retryable)) failure = result;
     }
@@ -276,7 +304,8 @@ export function createChannel(options: ClientOptions, fallback?: Fallback): Chan
   return async (call) => {
     const request = requestOf(call);
     const { retry_for_ms = options.retry_for_ms ?? RETRY_FOR_MS } = call;
-    // The time for repeats counts from the first failure, because a long poll or an upload can fail after any time.
+    // The retry period starts at the first failure, because a long poll or an upload may run for a long time
+    // before failing.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
       const result = await (fallback?.send((urls) => round(call, request, urls), call.signal) ??

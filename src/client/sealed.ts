@@ -1,4 +1,7 @@
-/** `troika/client/sealed`: tasks whose inputs only the team's provers can read. It is an entry of its own, because it brings a library. */
+/**
+ * `troika/client/sealed`: encrypts a task's inputs so that only your provers can read them. It is a separate
+ * entry point because it depends on the age library.
+ */
 import { parseExactJson } from "../api/json-file.ts";
 import { type OptionWith, optionsWith } from "../api/task-options.ts";
 import type { BatchItem } from "../api/tasks.ts";
@@ -14,11 +17,14 @@ export { type Identities, newIdentity } from "./age.ts";
 export { downloadResult, readResult, type SealedFile, type SealedUpload, sealFile } from "./sealed-files.ts";
 
 export interface Sealing {
-  /** The key of the pools, from your own configuration. */
+  /** Your pools' public key (`age1…`). Take it from your own configuration, not from the cluster. */
   readonly recipient: string;
-  /** The names of the circuit's public inputs. They are sent in the clear, so never take them from the cluster. Noir's `return` is one of them. */
+  /**
+   * The names of the circuit's public inputs, including `return` for Noir. These inputs are sent unencrypted,
+   * so never take this list from the cluster.
+   */
   readonly public?: readonly string[] | undefined;
-  /** Who can open the result of an external circuit. Such a task fails without it. */
+  /** The public key to encrypt the result to. Tasks of `external` circuits fail without it. */
   readonly result_to?: string | undefined;
 }
 
@@ -43,10 +49,16 @@ function mapFiles<To>(files: SealedRequest["files"], to: (file: SealedUpload) =>
   return named.length === 0 ? undefined : Object.fromEntries(named.map(([name, file]) => [name, to(file)]));
 }
 
-/** Turns `p[0].x` into `p.x.`, because the items of a list are all public or all secret. */
+/**
+ * Removes array indexes, turning `p[0].x` into `p.x.`, because an array's elements are either all public or
+ * all private.
+ */
 const pathOf = (name: string): string => `${name}.`.replaceAll(/\[\d+\]|\.\d+(?=[.[])/g, "");
 
-/** A structure of gnark can have public and secret fields. A key can also be a whole path, as in `p.x` and `a[0]`. */
+/**
+ * Extracts the parts of `value` that `paths` marks as public. This is recursive, because a gnark struct can
+ * mix public and private fields. An object's key may itself be a path, such as `p.x` or `a[0]`.
+ */
 function publicPart(value: unknown, paths: readonly string[], name?: string): unknown {
   const isNamed = (part: string) => paths.some((path) => pathOf(part).startsWith(path));
   if (typeof value !== "object" || value === null || value instanceof ExactNumber) return value;
@@ -69,9 +81,13 @@ function refuseSecrets(signals: PublicSignals, clear: object): void {
 }
 
 /**
- * The body for `client.tasks.submit`, or with `circuit` for an item of a batch. Each call gives another body, which is another task,
- * so keep the body if you may have to send it again.
- * @throws {ClientError} `invalid-request`
+ * Encrypts a task's inputs, and returns the body to pass to `client.tasks.submit`. To use it in a batch, add
+ * `circuit`.
+ *
+ * Encryption is randomized, so sealing the same request twice produces two different tasks. Keep the body if
+ * you might need to resubmit it.
+ *
+ * @throws {ClientError} With the code `invalid-request`, if the request or a key is invalid.
  */
 export async function seal(circuit: string, request: SealedRequest, sealing: Sealing): Promise<SealedBody> {
   const { input: given, expect, files, ...options } = request;
@@ -88,7 +104,8 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   const [plain] = Object.entries(files ?? {}).find(([, file]) => typeof file?.key !== "function") ?? [];
   if (plain !== undefined)
     throw notSent(`the file ${plain} is not sealed; encrypt and upload it with sealFile()`);
-  // A `return` pins the result of a Noir program, which is public. Only circuits without public inputs can have a secret of this name.
+  // In Noir, `return` specifies the program's expected result, which is public. A private input can only have
+  // that name in a circuit without public inputs.
   const paths = (names.length > 0 ? [...names, "return"] : []).map(pathOf);
   const clear = publicPart(input, [...new Set(paths)]) as object;
   const text = encodeBody({
@@ -104,7 +121,7 @@ export async function seal(circuit: string, request: SealedRequest, sealing: Sea
   const hides_return = "return" in input && !("return" in clear);
   if (hides_return || Object.keys(clear).length > 0)
     clearChecks.set(sealed, ({ signals, is_noir }) => {
-      // A parameter of Noir is public as a whole.
+      // A Noir parameter is either entirely public or entirely private, so there are no fields to check.
       if (!is_noir) refuseSecrets(signals, clear);
       else if (hides_return)
         throw notSent(

@@ -1,16 +1,22 @@
-/** Chooses the path of a submission. */
+/** Chooses between the regular and `/strict` routes for a submission. */
 import type { OptionWith } from "../api/task-options.ts";
 import { notSent } from "./encode.ts";
 import { ClientError } from "./errors.ts";
 import { checkAwaited } from "./node-fetch.ts";
 
-/** The compiler compares these with the table of options, which the client then need not bundle. */
+/**
+ * The fields that a cluster must not ignore. `satisfies` keeps them in sync with `TASK_OPTIONS`, without
+ * adding that table to the client bundle.
+ */
 const ESSENTIAL_FIELDS = Object.keys({ after: true, sealed: true } satisfies Record<
   OptionWith<"needs_strict">,
   true
 >);
 
-/** Sends tasks with an essential field to the strict form of `path`, which refuses them where the field is unknown. */
+/**
+ * Submits tasks to `path`, or to its `/strict` variant if any of them has an essential field. A cluster that
+ * doesn't support the field then rejects the request instead of ignoring the field.
+ */
 export async function submitting<Answer>(
   path: string,
   tasks: readonly unknown[],

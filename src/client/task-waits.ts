@@ -1,4 +1,7 @@
-/** Waits for tasks with long polls. Every request names its tasks, so a lost answer or a new leader makes the client miss none. */
+/**
+ * Waits for tasks using long polls. Each request lists the tasks that it is waiting for, so a lost response
+ * or a leader change can't make us miss one.
+ */
 import { endedStatuses, WAIT_S_MAX, WAITED_TASKS_MAX } from "../api/constants.ts";
 import type { EndedTasks, TaskAnswer, TaskView } from "../api/tasks.ts";
 import { type Call, type Channel, pause } from "./channel.ts";
@@ -7,7 +10,10 @@ import { hasCode } from "./errors.ts";
 import { at, json, query } from "./paths.ts";
 import { checkTaskId, checkTaskIds } from "./node-fetch.ts";
 
-/** A task that has ended, or the id of one that does not exist, for example because it was deleted. */
+/**
+ * A finished task, or a `not-found` placeholder for one that doesn't exist, for example because it was
+ * deleted.
+ */
 export type EndedTask = TaskView | { readonly task_id: string; readonly status: "not-found" };
 
 interface WaitOptions extends Pick<Call, "signal" | "retry_for_ms"> {
@@ -15,25 +21,31 @@ interface WaitOptions extends Pick<Call, "signal" | "retry_for_ms"> {
 }
 
 const WAIT_TIMEOUT_MS = 60_000;
-/** The cluster answers a long poll at its end, so the answer needs some time beyond a wait's timeout. */
+/** Extra time after a wait's timeout for the final long poll's response to arrive. */
 const LAST_ANSWER_MS = 2_000;
 const TASK_ID = /^[0-9a-f]{8}-[0-9a-f]{4}-[1-8][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 const LONG_POLLS_MAX = 3;
-/** One more connection takes turns with the tasks that the long polls do not cover. */
+/**
+ * The duration of a short poll. One extra connection uses short polls to cycle through the tasks that don't
+ * fit in the long polls.
+ */
 const SHORT_WAIT_S = 1;
 /**
- * The client pauses before a request, so that more ids can arrive. The pause grows with their number, which limits the
- * traffic to about 800 kB/s.
+ * We delay each request briefly so that more IDs can accumulate. The delay grows with the number of IDs,
+ * which limits traffic to about 800 kB/s.
  */
 const GATHER_MS = 20;
 const GATHER_MS_PER_ID = 0.05;
 
-/** An outage or a busy cluster is no reason to end a wait before `deadline`, unless the caller has limited the repeats. */
+/**
+ * Sends a long poll, and keeps retrying through outages and overload until `deadline`, unless the caller set
+ * `retry_for_ms`.
+ */
 async function poll<Body>(channel: Channel, call: Call, deadline: number): Promise<Body> {
   return json(await channel(call.retry_for_ms === undefined ? { ...call, repeat_until: deadline } : call));
 }
 
-/** Returns the task when it has ended, or after `timeout_ms`. */
+/** Returns the task once it finishes, or its current state after `timeout_ms`. */
 export async function waitForTask(
   channel: Channel,
   task_id: string,
@@ -41,7 +53,7 @@ export async function waitForTask(
 ): Promise<TaskAnswer> {
   const { timeout_ms = WAIT_TIMEOUT_MS, consistency, signal, retry_for_ms } = options;
   const deadline = Date.now() + timeout_ms;
-  // A timeout of 0 asks for one answer, which may take as long as any other.
+  // A timeout of 0 means "check once", so that request gets the normal amount of time to respond.
   const timeout = { at: deadline, grace_ms: timeout_ms > 0 ? LAST_ANSWER_MS : Number.POSITIVE_INFINITY };
   const wait = (): number => Math.min(WAIT_S_MAX, Math.ceil(Math.max(0, deadline - Date.now()) / 100) / 10);
   const path = (): string => at`/api/v1/tasks/${task_id}` + query({ wait: wait(), consistency });
@@ -65,12 +77,15 @@ const notFound = (task_id: string): EndedTask => ({ task_id, status: "not-found"
 class ManyWaits {
   readonly #channel: Channel;
   readonly #options: WaitOptions & { readonly signal: AbortSignal };
-  /** The ids whose tasks are not known to have ended, each with the number of the first poll after its addition. */
+  /**
+   * The tasks that we are still waiting for. Maps each ID to the number of the first poll started after it
+   * was added.
+   */
   readonly #awaited = new Map<string, number>();
-  /** The awaited ids that are in no long poll, in the order of their turns. */
+  /** The awaited IDs that no long poll currently includes, in round-robin order. */
   readonly #uncovered = new Set<string>();
   #ended: EndedTask[] = [];
-  /** This becomes 1 for a cluster of an older release, which answers about one task at a time. */
+  /** Drops to 1 if the cluster is too old to wait for several tasks in one request. */
   #idsPerRequest = WAITED_TASKS_MAX;
   #pollsStarted = 0;
   #longPolls = 0;
@@ -84,7 +99,10 @@ class ManyWaits {
     this.#options = options;
   }
 
-  /** Starts no request while the caller is busy with a task, so that results do not pile up in memory. */
+  /**
+   * Yields tasks as they finish. No new request starts while the caller is processing a task, so results
+   * don't pile up in memory.
+   */
   async *run(task_ids: Iterable<string> | AsyncIterable<string>): AsyncGenerator<EndedTask, void> {
     const { signal } = this.#options;
     signal.addEventListener("abort", () => this.#changed.resolve());
@@ -150,7 +168,8 @@ class ManyWaits {
     const number = this.#pollsStarted++;
     const tasks = await (this.#idsPerRequest > 1 ? this.#askMany(task_ids, wait) : this.#askOne(first, wait));
     for (const task of tasks) {
-      // A task that was retried and added again must not end with an answer from before that.
+      // Ignore a poll that started before the ID was added. The task may have been retried since, making this
+      // result stale.
       if (number < (this.#awaited.get(task.task_id) ?? Number.POSITIVE_INFINITY)) continue;
       this.#awaited.delete(task.task_id);
       this.#uncovered.delete(task.task_id);
@@ -174,7 +193,8 @@ class ManyWaits {
       const { ended, not_found } = await this.#poll<EndedTasks>(call, wait);
       return [...ended, ...not_found.map(notFound)];
     } catch (error) {
-      // The cluster refuses a whole request for one malformed id. It is asked first, because a user's mock may take any id.
+      // One malformed ID makes the cluster reject the entire request. We only check the format afterward,
+      // because a user's mock may accept any ID.
       const malformed = hasCode(error, "invalid-request") ? task_ids.filter((id) => !TASK_ID.test(id)) : [];
       if (malformed.length > 0) return malformed.map(notFound);
       if (!hasCode(error, "not-found", "version-unknown")) throw error;
@@ -196,7 +216,7 @@ class ManyWaits {
   }
 }
 
-/** Yields each task once when it has ended. Leaving the loop closes the connections. */
+/** Yields each task as it finishes. Breaking out of the loop closes the connections. */
 export async function* waitForTasks(
   channel: Channel,
   task_ids: Iterable<string> | AsyncIterable<string>,
@@ -205,7 +225,7 @@ export async function* waitForTasks(
   const left = new AbortController();
   const signal = AbortSignal.any([left.signal, ...(options.signal === undefined ? [] : [options.signal])]);
   try {
-    // A string is iterable too, but its characters are not meant.
+    // Treat a string as a single ID instead of iterating over its characters.
     yield* new ManyWaits(channel, { ...options, signal }).run(
       typeof task_ids === "string" ? [task_ids] : task_ids,
     );
