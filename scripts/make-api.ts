@@ -269,6 +269,7 @@ export function apiPage(): string {
     `Most routes that read data can also return these read problems: ${codeList(READ_PROBLEMS)}.`,
     `Routes that change data can return the write problems, which are the read problems plus ${codeList(WRITE_PROBLEMS.filter((code) => !(READ_PROBLEMS as readonly ProblemCode[]).includes(code)))}.`,
     ["| Code | Status | Title | Retryable |", "|---|---|---|---|", ...codes].join("\n"),
+    "`removal-unsafe` and `transfer-failed` aren't retryable if the cluster has only one voter.",
     "## Schemas",
     ...Object.entries(document.components.schemas)
       .filter(([name]) => !requests.includes(name))

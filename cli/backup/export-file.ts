@@ -27,6 +27,9 @@ async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
   }
 }
 
+/** The magic numbers of gzip, zstd, xz, bzip2 and zip. */
+const COMPRESSED = /^(1f8b|28b52ffd|fd377a58|425a68|504b0304)/;
+
 /**
  * Yields the lines that are not blank. The encoding is detected, because PowerShell's `>` writes UTF-16.
  * @param opened is read instead of the file that has the name now
@@ -40,11 +43,9 @@ export async function* linesIn(file: string, opened?: FileHandle): AsyncGenerato
     try {
       rest += decoder.decode(chunk, { stream: true });
     } catch {
-      if (/\.(t?gz|zst|xz|bz2|zip)$/i.test(file))
+      if (COMPRESSED.test(Buffer.from(chunk.subarray(0, 4)).toString("hex")))
         throw new Problem(`${file} is compressed. Decompress it first.`);
-      throw new DamagedExport(
-        `${file} is not UTF-8 or UTF-16 text. If it is compressed, decompress it first.`,
-      );
+      throw new DamagedExport(`${file} is not UTF-8 or UTF-16 text.`);
     }
     const lines = rest.split(/[\r\n]/);
     rest = lines.pop() ?? "";

@@ -1,6 +1,6 @@
 /** Reads one backup throughout, even if the nightly job replaces it meanwhile. */
 import { createHash } from "node:crypto";
-import { statSync } from "node:fs";
+import { globSync, statSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { Problem } from "../../process/problem.ts";
@@ -33,7 +33,14 @@ export function rejectFileAsBackup(path: string): void {
 export function exportPathIn(folder: string): string {
   const path = join(folder, EXPORT);
   if (statSync(path, { throwIfNoEntry: false }) !== undefined) return path;
-  throw new Problem(`${folder} has no ${EXPORT}. Is it a backup directory, and is its disk mounted?`);
+  throw new Problem(`${folder} has no ${EXPORT}. ${adviceForMissingBackup(folder)}`);
+}
+
+export function adviceForMissingBackup(directory: string): string {
+  const nested = globSync(`*/${EXPORT}`, { cwd: directory }).sort().at(-1);
+  return nested === undefined
+    ? "Check the path, and that its disk is mounted."
+    : `Specify the directory of a single backup, such as ${join(directory, dirname(nested))}.`;
 }
 
 /** Suggests what to restore instead of a damaged export. */

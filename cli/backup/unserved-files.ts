@@ -10,16 +10,17 @@ async function failureOf({ files }: Client, file_id: string, bytes: number): Pro
     return undefined;
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    return error.message;
+    // The cluster's message includes advice, which would be repeated for every file.
+    return error.code === "file-lost" ? "it is missing or damaged in the file store" : error.message;
   }
 }
 
 /** Yields warnings. It checks the files of all circuits, but only one of the others, which can be millions. */
-export async function* unservedFiles(client: Client): AsyncGenerator<string> {
+async function* failedDownloads(client: Client): AsyncGenerator<string> {
   const sample = (await client.files.list()).items.find(({ complete }) => complete);
   const missing = sample && (await failureOf(client, sample.file_id, sample.bytes));
   if (missing)
-    yield `inputs and results may be missing, because file ${sample.file_id} can't be downloaded (${missing}): see docs/disaster.md#restore-lost-files`;
+    yield `inputs and results may be missing, because file ${sample.file_id} can't be downloaded (${missing})`;
   for await (const { items } of pagesOf(client.circuits.list)) {
     for (const circuit of items) {
       if (circuit.source !== "registered") continue;
@@ -27,9 +28,19 @@ export async function* unservedFiles(client: Client): AsyncGenerator<string> {
       for (const [artifact, { file_id, bytes }] of Object.entries(artifacts)) {
         const failure = file_id && (await failureOf(client, file_id, bytes));
         if (!failure) continue;
-        yield `circuit ${name} cannot be proved, because its file ${artifact} can't be downloaded (${failure}): see docs/disaster.md#restore-lost-files`;
+        yield `circuit ${name} cannot be proved, because its file ${artifact} can't be downloaded (${failure})`;
         break;
       }
     }
   }
+}
+
+/** Yields a warning for each failed download, and then the remedy for all of them. */
+export async function* unservedFiles(client: Client): AsyncGenerator<string> {
+  let hasFailed = false;
+  for await (const warning of failedDownloads(client)) {
+    hasFailed = true;
+    yield warning;
+  }
+  if (hasFailed) yield "to recover these files from a backup, see docs/disaster.md#restore-lost-files";
 }

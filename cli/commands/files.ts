@@ -1,8 +1,9 @@
 /** `files`: lists and deletes the files of the cluster's store. */
 import type { Command } from "commander";
+import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
-import type { ListedFile } from "../../src/api/files.ts";
+import { fileId as fileIdSchema, type ListedFile } from "../../src/api/files.ts";
 import { ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 import { explained } from "../connection/errors.ts";
@@ -48,6 +49,10 @@ async function deleteFiles(file_ids: readonly string[], flags: TargetFlags): Pro
   const deleted: string[] = [];
   const failures: string[] = [];
   for (const file_id of new Set(file_ids)) {
+    if (!fileIdSchema.safeParse(file_id).success) {
+      failures.push(`"${file_id}" is not a file ID. Run \`${commandLine("files")}\` to list the IDs.`);
+      continue;
+    }
     try {
       await files.delete(file_id);
       deleted.push(file_id);

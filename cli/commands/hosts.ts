@@ -43,6 +43,8 @@ function peerIn(text: string, flag: string, nth: number): Addressee {
 }
 
 export function withPeer(text: string, peers: InitOptions["peers"] = {}): InitOptions["peers"] {
+  if (/=.*[,\s][\w-]+=/.test(text))
+    throw new UsageProblem("--name takes one replica, not a list. Repeat --name for each replica.");
   const { name, address } = peerIn(text, "--name", Object.keys(peers).length + 1);
   if (name in peers)
     throw new UsageProblem(`--name lists ${name} twice. Give each replica a different name.`);

@@ -2,11 +2,11 @@
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { MemberAddition, MemberChanged } from "../../src/api/members.ts";
-import { hasCode } from "../../src/client/errors.ts";
+import { hasCode, isUntrusted } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { isFirstAdmin } from "../../src/config/tokens.ts";
 import { uncheckedByOlderHost } from "../cluster/unchecked-hosts.ts";
-import { orProblem } from "../connection/errors.ts";
+import { asProblem, orProblem } from "../connection/errors.ts";
 import { type TargetFlags, withTarget } from "../connection/flags.ts";
 import { clientFor } from "../connection/target.ts";
 import { FIRST_REPLICA } from "../install/root-folder.ts";
@@ -18,7 +18,6 @@ import { withPeer } from "./hosts.ts";
 const CATCH_UP_MS = 10 * 60_000;
 /** This time covers an election. A member that is silent for longer needs the operator. */
 const FINALIZE_MS = 5_000;
-const ADD_VOTER = "Add and promote another replica first.";
 const UNKNOWN_OUTCOMES: ReadonlySet<string> = new Set(["commit-outcome-unknown", "unreachable"]);
 
 interface AddFlags extends TargetFlags {
@@ -39,6 +38,8 @@ function show({ json }: TargetFlags, answer: object, sentence: string): void {
 function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Result> {
   const explained = command.catch((error: unknown) => {
     if (!(error instanceof ClientError) || !UNKNOWN_OUTCOMES.has(error.code)) throw error;
+    // No request is sent to an untrusted server, and `troika cluster` would fail in the same way.
+    if (isUntrusted(error.cause)) throw asProblem(error);
     const what = "The command may still have taken effect. Check `troika cluster`, or rerun the command";
     return orProblem(what, command);
   });
@@ -112,17 +113,7 @@ async function sharedAdmins(client: Client): Promise<readonly string[]> {
   }
 }
 
-/** The cluster reports the lack of a second voter as a temporary failure, which the client would keep retrying. */
-async function onlyVoter(flags: TargetFlags): Promise<string | undefined> {
-  const view = await clientFor(flags, 0)
-    .cluster.get()
-    .catch(() => undefined);
-  return view?.voters === 1 ? view.members.find(({ role }) => role !== "learner")?.node_id : undefined;
-}
-
 async function remove(node_id: string, flags: TargetFlags): Promise<void> {
-  if (node_id === (await onlyVoter(flags)))
-    throw new Problem(`${node_id} is the only voter, so it can't be removed. ${ADD_VOTER}`);
   // This comes first, because the removed host may be the command's only address.
   const admins = node_id === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
   const removed = await orFailure(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
@@ -134,9 +125,6 @@ async function remove(node_id: string, flags: TargetFlags): Promise<void> {
 }
 
 async function transfer(to: string | undefined, flags: TargetFlags): Promise<void> {
-  const only = to === undefined ? await onlyVoter(flags) : undefined;
-  if (only !== undefined)
-    throw new Problem(`${only} is the only voter, so no other replica can become the leader. ${ADD_VOTER}`);
   const moved = await orFailure(
     "Leadership was not transferred",
     clientFor(flags).cluster.transferLeadership(to),

@@ -4,12 +4,12 @@
  * The cluster reports what happened in words that suit any client. We add the command that helps, which we
  * choose by the error's code and never by its text.
  */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { commandLine } from "../../process/installation.ts";
 import { Problem } from "../../process/problem.ts";
 import { sentence } from "../../process/sentence.ts";
 import { describeError, isSystemError } from "../../process/system-error.ts";
-import { ClientError } from "../../src/client/errors.ts";
+import { ClientError, isUntrusted } from "../../src/client/errors.ts";
 import { printable } from "../../src/telemetry/printable.ts";
 import { installationOf } from "../system/paths.ts";
 
@@ -47,8 +47,24 @@ function adviceFor(code: ClientError["code"]): string | undefined {
   }
 }
 
+/** Node ignores a CA file that it can't use, sometimes without a warning. */
+function caFileError(): string | undefined {
+  const path = process.env.NODE_EXTRA_CA_CERTS;
+  if (!path) return undefined;
+  try {
+    return readFileSync(path).includes("CERTIFICATE-----")
+      ? undefined
+      : `${path} contains no PEM certificate`;
+  } catch (error) {
+    return describeError(error, path);
+  }
+}
+
 /** Returns the error's message and our advice, without a final period, for use in a longer message. */
-export function explained({ code, message }: ClientError): string {
+export function explained({ code, message, cause }: ClientError): string {
+  const caError = isUntrusted(cause) ? caFileError() : undefined;
+  if (caError !== undefined)
+    return `the server's certificate is from an unknown CA, and NODE_EXTRA_CA_CERTS can't be used (${caError}). Set it to the path of the cluster's ca.pem`;
   if (code === "unauthorized" && tokenVariable() === undefined)
     return "this cluster requires a token, so set TROIKA_TOKEN or TROIKA_TOKEN_FILE";
   if (

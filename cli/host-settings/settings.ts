@@ -56,9 +56,17 @@ export function readSettings(directory: string): HostSettings {
 /** Variables of docs/reference/configuration.md, among them the tokens. */
 export function readVariables(path: string): Readonly<Record<string, string>> {
   if (!existsSync(path)) return {};
-  const result = z.record(z.string(), z.string()).safeParse(readJson(path));
+  const content = readJson(path);
+  const result = z.record(z.string(), z.string()).safeParse(content);
   if (result.success) return result.data;
   const names = result.error.issues.flatMap((issue) => issue.path.map(String));
+  const section = names.find(
+    (name) => z.object({}).safeParse(content[name]).success && !name.startsWith("TROIKA_TOKENS"),
+  );
+  if (section !== undefined)
+    throw new Problem(
+      `In ${path}, "${section}" contains a nested object. Put every setting at the top level, as in {"LEASE_MS": "30000"}.`,
+    );
   throw new Problem(
     names.length === 0
       ? `${path} must contain a JSON object, such as {"LEASE_MS": "30000"}.`

@@ -8,7 +8,7 @@ import { readJson } from "../../process/files/read-json.ts";
 import { Problem } from "../../process/problem.ts";
 import { BACKUP_STATUS_FILE } from "../../src/config/backup-status.ts";
 import { EXPORT, type Head, headOf } from "../backup/export-file.ts";
-import { rejectFileAsBackup } from "../backup/opened-backup.ts";
+import { adviceForMissingBackup, rejectFileAsBackup } from "../backup/opened-backup.ts";
 import { foreignEntry } from "../backup/ownership.ts";
 import { replaceFile } from "../backup/replace-file.ts";
 import { flawOfServerFile, hasForeignServerFile, SERVER_FILE, withHash } from "../backup/server-file.ts";
@@ -63,7 +63,7 @@ export function readServerBackup(folder: string): ServerBackup {
   if (!existsSync(join(folder, EXPORT))) {
     const remedy = existsSync(join(folder, RESTORED_FILE))
       ? `Rename ${RESTORED_FILE} to ${EXPORT}.`
-      : "Check the path, and that its disk is mounted.";
+      : adviceForMissingBackup(folder);
     throw new Problem(`${folder} has no ${EXPORT}. ${remedy}`);
   }
   if (!existsSync(path))

@@ -60,7 +60,12 @@ export function configurationIn(file: string, variables: Secrets): Configuration
 }
 
 function secretsIn(file: string): Secrets {
-  const value: unknown = existsSync(file) && readText(file).trim() !== "" ? readJson(file) : {};
+  const text = existsSync(file) ? readText(file).trim() : "";
+  if (/^[\w-]{32,}$/.test(text))
+    throw new Problem(
+      `${file} appears to contain a single token. Specify the JSON file that contains ${FIRST}, such as variables.json or tokens.json.`,
+    );
+  const value: unknown = text === "" ? {} : readJson(file);
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Secrets;
   throw new Problem(`${file} is not a secrets file: it must contain a JSON object like {"${FIRST}": "…"}.`);
 }

@@ -119,6 +119,8 @@ export interface Problem {
   /** Advice about routes, headers or curl, which the CLI and the client libraries don't show. */
   readonly http_hint?: string;
   readonly errors?: readonly FieldError[];
+  /** Set if retrying can't help, although it usually does for this code. */
+  readonly retryable?: false | undefined;
   /** Sent as `Retry-After` with status 429 or 503, in whole seconds. The default is 1 s. */
   readonly retry_after_ms?: number;
   readonly headers?: Readonly<Record<string, string>>;
@@ -173,7 +175,7 @@ export function problemBody(
     ...(hint !== undefined && { http_hint: hint }),
     instance: request.instance,
     code: failure.code,
-    retryable,
+    retryable: failure.retryable ?? retryable,
     request_id: request.request_id,
     ...(failure.errors === undefined ? {} : { errors: [...failure.errors] }),
     success: false,
@@ -188,7 +190,7 @@ export function problemReply(
 ): Reply {
   const { status } = kinds[failure.code];
   const wait_ms = failure.retry_after_ms ?? 1_000;
-  const retries = status === 429 || status === 503;
+  const retries = (status === 429 || status === 503) && failure.retryable !== false;
   return {
     status,
     body: JSON.stringify(problemBody(failure, request)),

@@ -60,8 +60,10 @@ function matching(method: string, path: string): Match | undefined {
 
 function adviceForPath(pathname: string, path: string): string {
   // Clients append the route to their address, which people often copy from the browser.
-  const page = /^\/(dashboard|docs)(?=\/api\/v1\/)/.exec(path)?.[0];
+  const page = /^\/(dashboard|docs)(?=\/(api\/v1\/|health$|status$|readyz$))/.exec(path)?.[0];
   if (page !== undefined) return `; remove ${page} from the cluster's address`;
+  const replica = /^\/coordinator-\d+(?=\/)/.exec(path)?.[0];
+  if (replica !== undefined) return `; to address one replica, use /replicas${replica} instead of ${replica}`;
   const meant = similarPath(path, ordered);
   return meant === undefined ? "" : `; did you mean ${pathname.slice(0, -path.length)}${meant}?`;
 }

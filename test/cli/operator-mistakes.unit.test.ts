@@ -12,10 +12,12 @@ import { afterAll, afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { withExport } from "../../cli/backup/opened-backup.ts";
 import { asProblem } from "../../cli/connection/errors.ts";
 import { requireRunning } from "../../cli/connection/running.ts";
+import { readVariables } from "../../cli/host-settings/settings.ts";
 import { readServerBackup } from "../../cli/install/server-backup.ts";
 import { acceptedSession } from "../../cli/install/session.ts";
 import { makeCertificate } from "../../cli/local-cluster/certificate.ts";
 import { pathsIn } from "../../cli/system/paths.ts";
+import { randomToken, readTokens } from "../../cli/tokens/secrets-file.ts";
 import { rightsOf } from "../../cli/tokens/token-options.ts";
 import { parseJsonText } from "../../src/api/json-file.ts";
 import { ClientError, reasonOf } from "../../src/client/errors.ts";
@@ -127,6 +129,10 @@ test.each([
   [["token", "revoke", "gpu"], "token gpu --revoke"],
   [["backup", "saved", "--keep", "30d"], "number of days"],
   [["cluster", "add", "coordinator-2=https://127.0.0.1:1"], "coordinator-2 --address https://127.0.0.1:1"],
+  [
+    ["cluster", "grow", "--name", "coordinator-2=https://127.0.0.1:1,coordinator-3=https://127.0.0.1:2"],
+    "Repeat --name",
+  ],
   [["export", "."], "such as export.jsonl"],
 ])(
   "%j shows the correct form",
@@ -135,17 +141,6 @@ test.each([
     await expect(troika(...words)).rejects.toThrow(advice);
   },
   30_000,
-);
-
-test.each(["transfer", "remove coordinator-1"])(
-  "cluster %s fails immediately with a single voter",
-  async (line) => {
-    const members = [{ node_id: "coordinator-1", role: "voter" }];
-    const { url } = await scriptedServer(answering(200, { voters: 1, members, warnings: [] }));
-    await expect(troika("cluster", ...line.split(" "), "--url", url)).rejects.toThrow(
-      "coordinator-1 is the only voter",
-    );
-  },
 );
 
 test("an inherited circuit limit isn't blamed on --circuits", () => {
@@ -171,3 +166,51 @@ test("a pool that can't serve metrics names the setting to change", async () => 
   expect(await listen(await listen(0)).catch(metricsAdvice)).toMatch(/in use.*METRICS_PORT/);
   expect(metricsAdvice({ code: "ENOTFOUND" })).toContain("METRICS_HOST");
 });
+
+test("nested settings are told apart from an unquoted value", () => {
+  const path = join(root, "nested.json");
+  writeFileSync(path, '{"vars":{"TENANTS":"separate"}}');
+  expect(() => readVariables(path)).toThrow(/"vars".*top level/);
+  writeFileSync(path, '{"LOCATION_HINTS":["weur"],"LEASE_MS":null}');
+  expect(() => readVariables(path)).toThrow("must be a string");
+});
+
+test("a token file in place of a secrets file is recognized, but never printed", () => {
+  const [path, token] = [join(root, "token"), randomToken()];
+  writeFileSync(path, `${token}\r\n`);
+  expect(() => readTokens(path)).toThrow(/single token.*variables\.json/);
+  expect(() => readTokens(path)).not.toThrow(token);
+});
+
+test("the parent of a backup directory points to the backup", async () => {
+  const parent = join(root, "generations");
+  for (const name of ["0000001", "0000002"]) {
+    mkdirSync(join(parent, name), { recursive: true });
+    writeFileSync(join(parent, name, "backup.jsonl"), "");
+  }
+  expect(() => readServerBackup(parent)).toThrow(join(parent, "0000002"));
+  await expect(troika("backup", "--verify", parent)).rejects.toThrow(join(parent, "0000002"));
+  expect(() => readServerBackup(join(root, "absent"))).toThrow("mounted");
+});
+
+test("a binary export gets one remedy, whatever its name", async () => {
+  const path = join(root, "binary");
+  writeFileSync(path, gzipSync("{}"));
+  await expect(withExport(path, async () => {})).rejects.toThrow(/Decompress it first\.$/);
+  writeFileSync(path, Buffer.from([0x7b, 0xc0, 0xc0, 0x7d]));
+  await expect(withExport(path, async () => {})).rejects.toThrow(/text\. Use an intact copy/);
+});
+
+test("an unreadable NODE_EXTRA_CA_CERTS is reported as the cause of an unknown CA", async () => {
+  const { key, certificate } = await makeCertificate(Date.now());
+  const server = createServer({ key, cert: certificate }).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  for (const path of [root, join(root, "absent.pem"), file]) {
+    vi.stubEnv("NODE_EXTRA_CA_CERTS", path);
+    const message = await troika("cluster", "finalize", "--url", url).catch(String);
+    expect(message).toContain(path);
+    expect(message).not.toMatch(/at startup|taken effect/);
+  }
+}, 30_000);

@@ -68,6 +68,7 @@ test("a token lists and deletes its own files in pages, and an operator those of
   await expect(as("ann").files.release(id)).rejects.toMatchObject({ code: "file-not-found" });
   await expect(as("eye").files.delete(id)).rejects.toMatchObject({ code: "role-not-allowed" });
   expect((await cli("bob", "files")).output).toMatch(new RegExp(`${id} .* complete +1 hold until`));
+  await expect(cli("bob", "files", "delete", "key.bin")).rejects.toThrow('"key.bin" is not a file ID');
   await as("root").files.delete(id);
   await expect(cli("bob", "files", "delete", ...ids)).rejects.toThrow(`${id}: `);
   expect((await as("bob").files.list()).items).toEqual([]);
@@ -177,6 +178,7 @@ test("import warns of circuits and inputs whose files the new cluster cannot ser
   const { errors } = await troika("import", path, "--url", empty.url);
   expect(errors).toContain("circuit restored cannot be proved, because its file key can't be downloaded");
   expect(errors).toMatch(/inputs and results may be missing, because file \S+ can't be downloaded/);
+  expect(errors.match(/restore-lost-files|restore it from/g)).toHaveLength(1);
 });
 
 test("unfinished uploads fill the room of their own token, and of no other", async () => {

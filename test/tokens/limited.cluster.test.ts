@@ -335,6 +335,16 @@ test("a pool names the circuits that its token excludes, and proves what a limit
   await expect(troika("submit", "merkle", '{"leaves":["01"]}')).rejects.toThrow("which excludes merkle");
 });
 
+test.each([
+  ["gpu-limited", { WORKER_ID: "excluded-pool", CIRCUITS: "merkle" }, "warn"],
+  ["own", { WORKER_ID: "early-pool" }, "info"],
+])("a pool reports that the token %s leaves it nothing to prove", async (token, settings, level) => {
+  const log = await startPool(token, settings);
+  const report = () => log.mock.calls.find(([, fields]) => fields?.limited_to);
+  await expect.poll(report, { timeout: 20_000 }).toBeDefined();
+  expect(report()).toEqual([expect.stringContaining("nothing to prove"), expect.anything(), level]);
+});
+
 test("a pool does not warn of built-in circuits that its token excludes", async () => {
   const log = await startPool("own", { WORKER_ID: "quiet-pool" });
   await expect

@@ -268,6 +268,8 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
         signal: over.signal,
         subpoolOf,
         wanted: (circuits ?? names).filter((name) => !isPattern(name)),
+        offers: (name) =>
+          subpools.some(({ prover }) => prover.circuits.some((circuit) => circuit.name === name)),
         downloading,
         messages: () => subpools.reduce((sum, { pool }) => sum + (pool.hints?.messages ?? 0), 0),
         nextMessage: () => {

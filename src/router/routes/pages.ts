@@ -189,6 +189,11 @@ export function pageRoutes(routes: () => readonly Route[]): readonly Route[] {
       responses: { 200: { description: "A script or a style sheet.", headers: ["ETag"] }, 304: UNCHANGED },
       problems: ["not-found"],
       handle: (context, { params: { file } }) => {
+        if (["health", "status", "readyz"].includes(file))
+          return problem(
+            "not-found",
+            `there is no route /dashboard/${file}; remove /dashboard from the cluster's address`,
+          );
         const type = TYPES.get(file.split(".").at(-1) ?? "");
         return type === undefined
           ? problem("not-found", `the dashboard has no file ${file}`)

@@ -17,6 +17,8 @@ export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeout
   readonly client: Client;
   /** The circuits that the pool has built in or was told to prove. It logs those that its token excludes, or that the cluster lacks. */
   readonly wanted?: readonly string[];
+  /** Whether one of the pool's provers already offers this circuit, as they do for built-in ones. */
+  readonly offers?: (name: string) => boolean;
   /** Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of circuits has changed. */
   readonly messages: () => number;
   /** Returns a promise for the cluster's next WebSocket message, or undefined while no socket is open. The list of circuits is then polled. */
@@ -68,13 +70,20 @@ async function followList(
 ): Promise<void> {
   const { client, log, signal, messages, nextMessage, wanted = [] } = options;
   let reported_limit: string | undefined;
-  function reportLimit(circuits: readonly string[] | undefined): void {
+  function reportLimit(circuits: readonly string[] | undefined, canProveAny: () => boolean): void {
     const limited_to = circuits?.join(",");
     if (limited_to === reported_limit) return;
     reported_limit = limited_to;
     if (circuits === undefined) return;
     const excluded = wanted.filter((name) => !mayUseCircuit(name, { circuits })).join(",");
-    if (excluded === "") log("the token is limited to some circuits", { limited_to });
+    if (!canProveAny())
+      log(
+        "this pool has nothing to prove, because the token excludes all of its circuits. Unless you are about to register a matching circuit, rotate the token with different --circuits and restart the pool",
+        { ...(excluded !== "" && { excluded }), limited_to },
+        // It is normal to start a pool before its circuit is registered.
+        excluded === "" ? "info" : "warn",
+      );
+    else if (excluded === "") log("the token is limited to some circuits", { limited_to });
     else
       log(
         "the token excludes circuits that this pool could prove. To include them, rotate the token with different --circuits and restart the pool",
@@ -100,7 +109,13 @@ async function followList(
     const { listed, limited_to, all_names } = await registeredCircuits(client, signal);
     if (!is_connected) log("connected", { listed: listed.length });
     is_connected = true;
-    reportLimit(limited_to);
+    // The cluster lists only the circuits that the token allows.
+    reportLimit(
+      limited_to,
+      () =>
+        listed.some((circuit) => options.subpoolOf(circuit)) ||
+        [...all_names].some((name) => options.offers?.(name)),
+    );
     reportUnknown(all_names, limited_to);
     await served.follow(listed);
   }
