@@ -324,8 +324,8 @@ export const replica: readonly Mutation[] = [
     id: "abandoned-download-keeps-awake",
     fault: "a download that was given up keeps the group awake",
     file: "src/replica/snapshot/snapshot-sender.ts",
-    before: "group awake.\n    this.#dropStale(now);",
-    after: "group awake.",
+    before: "cluster awake.\n    this.#dropStale(now);",
+    after: "cluster awake.",
     killer: test(
       "test/replica/production.test.ts",
       "a group becomes idle although a follower has stopped in the middle of a snapshot",
