@@ -1,6 +1,6 @@
 /**
- * Errors as `application/problem+json` (RFC 9457), with a fixed set of codes. The fields `success` and `error` let
- * a client tell a failure and its text from the body alone.
+ * Formats API errors as `application/problem+json` (RFC 9457), with a fixed set of codes. The extra `success`
+ * and `error` fields let a client detect a failure and read its message from the body alone.
  */
 import type { z } from "zod";
 import type { problemSchema } from "./fields.ts";
@@ -11,7 +11,7 @@ export { isProblemCode, type ProblemCode, problemCodes } from "./problem-codes.t
 interface ProblemKind {
   readonly status: number;
   readonly title: string;
-  /** Whether repeating the same request may succeed. */
+  /** Whether retrying the same request may succeed. */
   readonly retryable: boolean;
 }
 
@@ -89,7 +89,7 @@ const kinds = {
   "not-configured": { status: 503, title: "Not configured", retryable: false },
   "no-file-store": { status: 503, title: "No file store", retryable: false },
   "store-failed": { status: 503, title: "File store failed", retryable: true },
-  // The status is not 408, because programs of earlier releases repeat such a part after 503.
+  // We use 503 instead of 408, so that clients from earlier releases still retry the part.
   "upload-too-slow": { status: 503, title: "Upload too slow", retryable: true },
   "not-available": { status: 503, title: "Not available in this version", retryable: false },
   "commit-outcome-unknown": { status: 504, title: "Commit outcome unknown", retryable: true },
@@ -105,7 +105,10 @@ const DEFAULT_HTTP_HINTS: Partial<Record<ProblemCode, string>> = {
   "token-unknown": "GET /api/v1/tokens lists the tokens",
 };
 
-/** One invalid field. `pointer` is a JSON pointer into the body. `detail` names the field. */
+/**
+ * One invalid field. `pointer` is a JSON pointer into the body, and `detail` is a message that includes the
+ * field's name.
+ */
 export interface FieldError {
   readonly pointer: string;
   readonly detail: string;
@@ -114,7 +117,10 @@ export interface FieldError {
 /** An expected failure, without the fields that depend on the request. */
 export interface Problem {
   readonly code: ProblemCode;
-  /** Every client shows this text, so it names its subject, and gives only advice that suits any reader. */
+  /**
+   * The error message. Every client displays it, so it must say what it refers to, and any advice must apply
+   * to all clients.
+   */
   readonly detail: string;
   /** Advice about routes, headers or curl, which the CLI and the client libraries don't show. */
   readonly http_hint?: string;
@@ -132,7 +138,7 @@ export type Result<Value> =
   | { readonly ok: true; readonly value: Value }
   | { readonly ok: false; readonly problem: Problem };
 
-/** A response that is not streamed. The router makes the `Response` from it, because it adds headers first. */
+/** A non-streaming response. The router adds its own headers before converting this to a `Response`. */
 export interface Reply {
   readonly status: number;
   readonly body: string | null;
