@@ -1,4 +1,4 @@
-/** Reads the file of an export. */
+/** Reads and validates export files. */
 
 import { createHash } from "node:crypto";
 import { createReadStream, statSync } from "node:fs";
@@ -11,13 +11,15 @@ import type { FileRecord } from "../../src/state-machine/file-records.ts";
 
 export type Head = Extract<ExportLine, { readonly type: "export" }>;
 
-/** The name of the export in a backup's folder. */
+/** The export's file name in a backup directory. */
 export const EXPORT = "backup.jsonl";
 
 export const isPipe = (file: string): boolean =>
   file === "-" || statSync(file, { throwIfNoEntry: false })?.isFile() === false;
 
-/** Unlike a stream, this leaves the file open, also if its reader stops early. */
+/**
+ * Reads a file in chunks. Unlike a read stream, this leaves the file open even if the consumer stops early.
+ */
 async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
   for (let position = 0; ; ) {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(2 ** 16), { position });
@@ -31,8 +33,8 @@ async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
 const COMPRESSED = /^(1f8b|28b52ffd|fd377a58|425a68|504b0304)/;
 
 /**
- * Yields the lines that are not blank. The encoding is detected, because PowerShell's `>` writes UTF-16.
- * @param opened is read instead of the file that has the name now
+ * Yields a file's non-blank lines. The encoding is detected, because PowerShell's `>` writes UTF-16.
+ * @param opened An open handle to read instead of the path, which may since have been replaced.
  */
 export async function* linesIn(file: string, opened?: FileHandle): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
@@ -62,18 +64,20 @@ export async function headOf(file: string): Promise<Head> {
   throw new Problem(`${file} is not a Troika export. Move it elsewhere.`);
 }
 
-/** What one pass over an export has found. */
+/** The result of scanning an export. */
 export interface Contents {
   readonly head: Head;
   readonly lines: number;
   readonly bytes: number;
-  /** The hash of the lines in UTF-8, each with a line feed. So it is the hash of the file that `export` has written. */
+  /**
+   * The hash of the lines as newline-terminated UTF-8, which equals the hash of the file that `export` wrote.
+   */
   readonly sha256: string;
   /** The files whose upload is complete. */
   readonly files: readonly FileRecord[];
 }
 
-/** The export is truncated, changed, or no export at all. */
+/** Thrown if a file is a truncated or modified export, or isn't an export at all. */
 export class DamagedExport extends Problem {}
 
 function parseLine(text: string, number: number, name: string): ExportLine {
@@ -88,13 +92,16 @@ function parseLine(text: string, number: number, name: string): ExportLine {
   throw new DamagedExport(`Line ${number} of ${name} is not a valid export record.`);
 }
 
-/** @throws {DamagedExport} */
+/**
+ * Validates and summarizes an export in one pass, calling `visit` for each line.
+ * @throws {DamagedExport} If the export is incomplete or malformed.
+ */
 export async function scanExport(
   texts: AsyncIterable<string>,
   name: string,
   visit?: (line: ExportLine) => void,
 ): Promise<Contents> {
-  // The ids and tags of files become paths, so they are validated.
+  // Validate file records, because we build paths from their IDs and part tags.
   const schema = exportedFile.loose();
   const hash = createHash("sha256");
   const files: FileRecord[] = [];

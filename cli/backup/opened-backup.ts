@@ -1,4 +1,4 @@
-/** Reads one backup throughout, even if the nightly job replaces it meanwhile. */
+/** Provides a consistent view of a backup, even if the nightly job replaces it while we are reading. */
 import { createHash } from "node:crypto";
 import { globSync, statSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
@@ -17,19 +17,25 @@ const NAMED_MAX = 20;
 
 export interface OpenedExport extends Contents {
   readonly manifest: Manifest | undefined;
-  /** Yields the lines again. The last one comes only if they are still the same. */
+  /** Rereads the export's lines. Throws before yielding the last one if the contents have changed. */
   read(): AsyncGenerator<string>;
-  /** @throws {Problem} if another export has the name by now */
+  /** Throws a {@link Problem} if the export has been replaced since we opened it. */
   requireCurrent(): Promise<void>;
 }
 
-/** @throws {Problem} if a file, such as the export or an archive, was passed in place of a backup directory */
+/**
+ * Throws a {@link Problem} if the user passed a file, such as the export or an archive, instead of a backup
+ * directory.
+ */
 export function rejectFileAsBackup(path: string): void {
   if (statSync(path, { throwIfNoEntry: false })?.isFile())
     throw new Problem(`${path} is a file. Pass the backup directory, which contains ${EXPORT}.`);
 }
 
-/** @throws {Problem} if the folder has no export */
+/**
+ * Returns the path of a backup directory's export.
+ * @throws {Problem} If there is no export.
+ */
 export function exportPathIn(folder: string): string {
   const path = join(folder, EXPORT);
   if (statSync(path, { throwIfNoEntry: false }) !== undefined) return path;
@@ -49,7 +55,10 @@ function alternativeTo(file: string): string {
   return `Use an intact copy, or ${previous === undefined ? "an earlier backup" : `the previous backup in ${previous}`}.`;
 }
 
-/** Checks the whole export before `use` gets it: a cluster that has half of a damaged export takes no other one. */
+/**
+ * Opens an export and validates all of it before calling `use`. Once a cluster has imported part of a damaged
+ * export, it won't accept a different one.
+ */
 export async function withExport<Result>(
   file: string,
   use: (opened: OpenedExport) => Promise<Result>,
@@ -86,13 +95,16 @@ export async function withExport<Result>(
 }
 
 export interface Findings {
-  /** The files that the manifest names as lacking. */
+  /** The files that the manifest already lists as missing. */
   readonly known: readonly FileRecord[];
   /** The other files that are not intact. */
   readonly flaws: ReadonlyMap<FileRecord, Flaw>;
 }
 
-/** @param check may skip the reading of a file, or keep what it has read */
+/**
+ * Verifies a backup's files against the export's records.
+ * @param check Verifies one file. Override it to skip files or to collect data as it is read.
+ */
 export async function checkFiles(
   folder: string,
   backup: OpenedExport,
@@ -112,14 +124,17 @@ export async function checkFiles(
   return { known, flaws };
 }
 
-/** Returns a text like `2 of 8 files are not intact: A is missing, B is truncated`. */
+/** Formats a summary such as `2 of 8 files are not intact: A is missing, B is truncated`. */
 function flawsText(flaws: Findings["flaws"], total: number): string {
   const all = Array.from(flaws, ([{ file_id }, flaw]) => `${file_id} is ${flawText(flaw)}`).sort();
   const more = all.length > NAMED_MAX ? `, and ${all.length - NAMED_MAX} more` : "";
   return `${all.length} of ${total} files ${all.length === 1 ? "is" : "are"} not intact: ${all.slice(0, NAMED_MAX).join(", ")}${more}`;
 }
 
-/** Without a manifest, a missing file may be one that the cluster had lost before the backup. */
+/**
+ * Throws if any file is damaged or missing. Missing files are allowed if there is no manifest, because the
+ * cluster may have lost them before the backup.
+ */
 export function requireWhole(folder: string, { manifest, files }: OpenedExport, { flaws }: Findings): void {
   if ([...flaws.values()].every((flaw) => flaw === "missing" && manifest === undefined)) return;
   throw new Problem(

@@ -1,8 +1,11 @@
-/** Finds files that the cluster has records of, but cannot serve. An export has the records without the bytes. */
+/**
+ * Finds files that the cluster has records of but can't serve. This can happen after an import, because an
+ * export doesn't include file contents.
+ */
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
 
-/** Reads the first and the last bytes. Returns the reason if that fails. */
+/** Tries to read the start and end of a file, and returns the error message if that fails. */
 async function failureOf({ files }: Client, file_id: string, bytes: number): Promise<string | undefined> {
   try {
     for (const offset of [0, bytes])
@@ -15,7 +18,10 @@ async function failureOf({ files }: Client, file_id: string, bytes: number): Pro
   }
 }
 
-/** Yields warnings. It checks the files of all circuits, but only one of the others, which can be millions. */
+/**
+ * Yields warnings about files that can't be downloaded. Checks every circuit's files, but samples only one
+ * other file, because there can be millions.
+ */
 async function* failedDownloads(client: Client): AsyncGenerator<string> {
   const sample = (await client.files.list()).items.find(({ complete }) => complete);
   const missing = sample && (await failureOf(client, sample.file_id, sample.bytes));

@@ -43,7 +43,7 @@ async function listFiles(flags: TargetFlags): Promise<void> {
   print(`${items.length} ${items.length === 1 ? "file" : "files"}, ${megabytes(bytes)}`);
 }
 
-/** Goes on after a file that is in use, so that the others are still deleted. */
+/** Deletes files, continuing with the rest if one is still in use. */
 async function deleteFiles(file_ids: readonly string[], flags: TargetFlags): Promise<void> {
   const { files } = clientFor(flags);
   const deleted: string[] = [];

@@ -22,7 +22,10 @@ function originIn(text: string): string | undefined {
   return url !== undefined && URL.canParse(url) ? url : undefined;
 }
 
-/** @param flag what the text follows on the command line */
+/**
+ * Parses a `NAME=URL` argument.
+ * @param flag How to refer to the argument in error messages.
+ */
 function peerIn(text: string, flag: string, nth: number): Addressee {
   const [, name, rest = ""] = /^([^=]+)=(.*)$/.exec(text) ?? [];
   const url = originIn(rest);
@@ -112,7 +115,7 @@ function addInstallVerbs(command: Command): void {
       const { inviteHost } = await import("../install/invite.ts");
       await inviteHost(thisMachine(), { ...flags, invited: { name, address: new URL(address).origin } });
     });
-  // Only the unit of the backup job calls this.
+  // This hidden command is for the backup job's systemd unit.
   command
     .command("complete-backup", { hidden: true })
     .description("add the server's settings to its backup, and report the success")

@@ -1,4 +1,4 @@
-/** The verbs of `cluster` that change its members, its leader and its rules. */
+/** The `cluster` subcommands that change membership, transfer leadership and finalize upgrades. */
 import type { Command } from "commander";
 import { Problem } from "../../process/problem.ts";
 import type { MemberAddition, MemberChanged } from "../../src/api/members.ts";
@@ -14,9 +14,15 @@ import { print, printJson, shellWord, warn } from "../terminal/output.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { withPeer } from "./hosts.ts";
 
-/** A learner may have to download gigabytes. After this time, the operator looks at it and repeats the command. */
+/**
+ * How long to wait for a learner to catch up, which can mean downloading gigabytes. After that, the operator
+ * should investigate and rerun the command.
+ */
 const CATCH_UP_MS = 10 * 60_000;
-/** This time covers an election. A member that is silent for longer needs the operator. */
+/**
+ * How long to retry finalizing, which is enough for an election. A replica that is unresponsive for longer
+ * needs the operator's attention.
+ */
 const FINALIZE_MS = 5_000;
 const UNKNOWN_OUTCOMES: ReadonlySet<string> = new Set(["commit-outcome-unknown", "unreachable"]);
 
@@ -34,7 +40,7 @@ function show({ json }: TargetFlags, answer: object, sentence: string): void {
   else print(sentence);
 }
 
-/** Like `orProblem`, but does not say `failed` if the command may have taken effect. */
+/** Like `orProblem`, but replaces the `failed` message if the command may still have taken effect. */
 function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Result> {
   const explained = command.catch((error: unknown) => {
     if (!(error instanceof ClientError) || !UNKNOWN_OUTCOMES.has(error.code)) throw error;
@@ -47,7 +53,7 @@ function orFailure<Result>(failed: string, command: Promise<Result>): Promise<Re
 }
 
 async function add(node_id: string, { address, locationHint, ...flags }: AddFlags): Promise<void> {
-  // `cluster grow` and `hosts invite` take this form.
+  // Catch NAME=URL, an easy mistake because `cluster grow` and `hosts invite` use that form.
   const [, name, url] = /^([\w-]+)=(.+)/.exec(node_id) ?? [];
   if (url !== undefined)
     throw new Problem(
@@ -90,7 +96,10 @@ async function promote(node_id: string, flags: TargetFlags): Promise<void> {
   show(flags, await makeVoter(node_id, flags), `${node_id} is a voter.`);
 }
 
-/** Every host is added before one votes, so that a host which does not answer leaves no cluster of two voters. */
+/**
+ * Adds all hosts as learners before promoting any, so that an unreachable host doesn't leave the cluster with
+ * two voters.
+ */
 async function grow({ name: hosts, ...flags }: GrowFlags): Promise<void> {
   const { cluster } = clientFor(flags);
   for (const [node_id, address] of Object.entries(hosts))
@@ -100,7 +109,10 @@ async function grow({ name: hosts, ...flags }: GrowFlags): Promise<void> {
   show(flags, promoted, promoted.map(({ node_id }) => `${node_id} is a voter.`).join(" "));
 }
 
-/** The first server's disk has the secret of `admin`. Returns its names, unless the other hosts are known to reject it. */
+/**
+ * Returns the names of the initial `admin` tokens that may also work on other hosts. Their secrets are on the
+ * first server's disk.
+ */
 async function sharedAdmins(client: Client): Promise<readonly string[]> {
   const isOther = (host: string): boolean => host !== FIRST_REPLICA;
   try {
@@ -114,7 +126,7 @@ async function sharedAdmins(client: Client): Promise<readonly string[]> {
 }
 
 async function remove(node_id: string, flags: TargetFlags): Promise<void> {
-  // This comes first, because the removed host may be the command's only address.
+  // Check before the removal, because the removed host may be our only address.
   const admins = node_id === FIRST_REPLICA ? await sharedAdmins(clientFor(flags, 0)) : [];
   const removed = await orFailure(`${node_id} was not removed`, clientFor(flags).cluster.remove(node_id));
   show(flags, removed, `${node_id} was removed.`);

@@ -94,7 +94,10 @@ export function asProblem(error: unknown, outcome?: string): unknown {
   return problem;
 }
 
-/** Tells the user what state a failed call has left things in. If that is obvious, just let the error propagate. */
+/**
+ * Awaits `call`, and on failure appends `outcome` to tell the user what state things were left in. If that is
+ * obvious, just let the error propagate.
+ */
 export async function orProblem<Result>(outcome: string, call: Promise<Result>): Promise<Result> {
   try {
     return await call;

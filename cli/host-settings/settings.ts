@@ -16,20 +16,23 @@ const settings = z.object({
   cluster_id: z.string(),
   /** Where clients and workers reach this host. */
   public: address,
-  /** Further names and addresses by which clients know the cluster. The certificate covers them. */
+  /** Additional names and addresses that clients use. They are included in the certificate. */
   public_names: z.array(z.string()).readonly().optional(),
-  /** Where the hosts reach each other. */
+  /** The address of each host for peer traffic, keyed by replica name. */
   peers: z.record(z.string(), address),
-  /** Where all replicas are until they have moved to the hosts. */
+  /** During a migration from Cloudflare, the address of the replicas that haven't moved yet. */
   from: address.optional(),
   keys: z.record(z.string(), z.string()),
 });
 
 export type HostSettings = z.output<typeof settings>;
 
-/** The host shows this certificate in `tls` to other hosts, and also to clients if there is no {@link PUBLIC_CERTIFICATE}. */
+/**
+ * The file names in `tls` of the certificate that the host presents to its peers, and to clients if there is
+ * no {@link PUBLIC_CERTIFICATE}.
+ */
 export const HOST_CERTIFICATE = { key: "host.key", certificate: "host.pem" } as const;
-/** The operator can put a certificate that clients already trust into `tls` under these names. */
+/** The file names in `tls` of an optional, operator-supplied certificate that clients already trust. */
 export const PUBLIC_CERTIFICATE = { key: "public.key", certificate: "public.pem" } as const;
 
 function whyNotHost(directory: string): string {
@@ -42,7 +45,10 @@ function whyNotHost(directory: string): string {
     : `${directory} is the parent of the hosts' directories. Specify one of them, such as ${join(directory, first, "..")}.`;
 }
 
-/** @throws {Problem} */
+/**
+ * Reads and validates `host.json`.
+ * @throws {Problem} If it is missing or invalid.
+ */
 export function readSettings(directory: string): HostSettings {
   const path = join(directory, "host.json");
   // Unlike existsSync, statSync doesn't mistake a directory that this user can't read for an empty one.
@@ -53,7 +59,7 @@ export function readSettings(directory: string): HostSettings {
   return result.data;
 }
 
-/** Variables of docs/reference/configuration.md, among them the tokens. */
+/** Reads a JSON file of cluster settings, including the tokens. See docs/reference/configuration.md. */
 export function readVariables(path: string): Readonly<Record<string, string>> {
   if (!existsSync(path)) return {};
   const content = readJson(path);
@@ -75,8 +81,8 @@ export function readVariables(path: string): Readonly<Record<string, string>> {
 }
 
 /**
- * Says what follows from having no tokens.
- * @param urls the addresses of the host
+ * Returns a warning that explains the effect of running without tokens.
+ * @param urls The host's addresses.
  */
 export function noTokensWarning(urls: readonly string[]): string {
   const consequence = urls.every((url) => isLoopback(new URL(url).hostname))
@@ -85,7 +91,7 @@ export function noTokensWarning(urls: readonly string[]): string {
   return `there are no tokens, so ${consequence}: see docs/reference/hosts.md#write-the-directories`;
 }
 
-/** Without TLS, keys and tokens would be readable on the way. */
+/** Requires HTTPS except on loopback, because keys and tokens would otherwise be sent in cleartext. */
 export function requireSafe(url: string): void {
   const { protocol, hostname } = new URL(url);
   if (protocol === "https:" || isLoopback(hostname)) return;

@@ -28,7 +28,10 @@ const RESTORED_FILE = "restored.jsonl";
 const serverBackup = z.object({
   v: z.literal(1),
   urls: z.array(z.url({ protocol: /^https?$/ })),
-  /** Those of `urls` that are not the hosts' own addresses. Release 0.7.0 did not save them. */
+  /**
+   * The public names, as opposed to the hosts' individual addresses in `urls`. Release 0.7.0 didn't save
+   * them.
+   */
   public_names: z.array(z.string()).readonly().optional(),
   public_port: z.int(),
   variables: z.record(z.string(), z.string()),
@@ -38,12 +41,12 @@ const serverBackup = z.object({
 
 export type ServerBackup = z.output<typeof serverBackup>;
 
-/** Returns undefined if the folder has no backup. */
+/** Returns the header of the directory's export, or undefined if there is no backup. */
 export async function exportIn(folder: string): Promise<Head | undefined> {
   const file = [EXPORT, RESTORED_FILE].map((name) => join(folder, name)).find(existsSync);
   if (file === undefined) return undefined;
   return headOf(file).catch(() => {
-    // The parser's message could quote a secret.
+    // Discard the parse error, which could quote a secret.
     throw new Problem(
       `${file} is damaged, or isn't a Troika export. To find an intact backup, run \`troika backup --verify\` on its directory.`,
     );
@@ -82,7 +85,10 @@ export function reportBackup({ host }: Paths, completed_ms: number): Promise<voi
   return asOwnerOf(host, () => writePrivate(host, { [BACKUP_STATUS_FILE]: jsonText({ completed_ms }) }));
 }
 
-/** If the server has lost the authority that its host uses, `file` may have the only copy. */
+/**
+ * Returns the CA to back up. If the server has lost its CA files, we keep the ones in the previous `file`,
+ * which may be the only copy.
+ */
 function authorityFor(paths: Paths, file: string, inUse: string | undefined): ServerBackup["authority"] {
   const own = textsIn(paths.authority, ["ca.pem", "ca.key"]);
   if ((own["ca.pem"] && own["ca.key"]) || !existsSync(file)) return own;
@@ -91,7 +97,9 @@ function authorityFor(paths: Paths, file: string, inUse: string | undefined): Se
   return saved !== undefined && saved["ca.pem"] === inUse ? saved : own;
 }
 
-/** After a failed renewal, only the running host's copy of the public certificate is usable. */
+/**
+ * Returns a valid public certificate and key, falling back to the running host's copy after a failed renewal.
+ */
 function usablePublicPair(directory: string): ServerBackup["tls"] {
   const pairs = [
     readPublicPair(join(directory, "tls"), PUBLIC_CERTIFICATE),
@@ -100,7 +108,7 @@ function usablePublicPair(directory: string): ServerBackup["tls"] {
   return pairs.find((pair) => "public.pem" in pair && keyPairError(pair) === undefined) ?? {};
 }
 
-/** The job's last step, after `troika backup` has succeeded. */
+/** Writes `server.json` and reports success. The job runs this after `troika backup` has succeeded. */
 export async function completeBackup(paths: Paths): Promise<void> {
   const folder = readRecord(paths.hosts)?.backup?.folder;
   if (folder === undefined)
@@ -112,7 +120,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
   if (hasForeignServerFile(folder)) throw foreignEntry(path);
   const host = await readHost(paths.host);
   const { settings, variables, tls } = host;
-  // host.json does not name the hosts that have joined later.
+  // Fetch the current members, because host.json doesn't list hosts that joined later.
   const view = await ownView(ownHost(host));
   if ((await exportIn(folder))?.cluster_id !== settings.cluster_id)
     throw new Problem(`${folder} contains no backup of this cluster.`);
@@ -125,7 +133,7 @@ export async function completeBackup(paths: Paths): Promise<void> {
     authority: authorityFor(paths, path, tls["ca.pem"]),
     tls: await asOwnerOf(paths.host, () => usablePublicPair(paths.host)),
   };
-  // Some file systems ignore the mode of a file. The export shows that before the authority's key is written.
+  // Some file systems ignore file modes. Check the export's permissions before we write the CA's key there.
   if (statSync(join(folder, EXPORT)).mode & 0o004 && statSync(folder).mode & 0o001)
     throw new Problem(
       `Every user can read the secrets in ${folder}. Mount its disk so that only root has access.`,

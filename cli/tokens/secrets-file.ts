@@ -1,4 +1,4 @@
-/** The JSON file with the secrets of a deployment, among them the hashes of the tokens. */
+/** Reads and writes a deployment's JSON secrets file, which includes the token hashes. */
 
 import { hash, randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -45,7 +45,10 @@ export function tokenEntry(
   return { name, ...rights, sha256: hash("sha256", hashedText(token, hasNewerRights(rights))) };
 }
 
-/** @param problem makes the error from the sentence that names the wrong variable */
+/**
+ * Parses the cluster's settings.
+ * @param problem Creates the error to throw from a validation message.
+ */
 export function configurationOr(variables: Secrets, problem: (sentence: string) => Problem): Configuration {
   try {
     return parseConfiguration(variables);
@@ -54,7 +57,10 @@ export function configurationOr(variables: Secrets, problem: (sentence: string) 
   }
 }
 
-/** @throws {Problem} that names the file and the wrong variable */
+/**
+ * Parses settings that were read from `file`.
+ * @throws {Problem} With the names of the file and the invalid setting.
+ */
 export function configurationIn(file: string, variables: Secrets): Configuration {
   return configurationOr(variables, (sentence) => new Problem(`In ${file}: ${sentence}`));
 }
@@ -75,7 +81,10 @@ export function readTokens(file: string, secrets: Secrets = secretsIn(file)): re
   return configurationIn(file, Object.fromEntries(own)).tokens ?? [];
 }
 
-/** Two commands that read and write the file at once would drop a new token, or bring a revoked one back. */
+/**
+ * Runs `change` under a lock. Concurrent updates could otherwise lose a new token or bring back a revoked
+ * one.
+ */
 export async function withTokensLocked<Result>(file: string, change: () => Promise<Result>): Promise<Result> {
   const busy = `Another command is still changing ${file}.`;
   return withFolderLock({ folder: dirname(file), name: "tokens", busy, wait_ms: LOCK_MS }, change);
@@ -100,7 +109,7 @@ function secretsOf(tokens: readonly TokenEntry[]): Readonly<Record<string, strin
   );
 }
 
-/** Returns the variables with these tokens in place of their own. */
+/** Returns a copy of the settings with the tokens replaced. */
 export function withTokens(
   variables: Readonly<Record<string, string>>,
   tokens: readonly TokenEntry[],
@@ -111,10 +120,11 @@ export function withTokens(
   };
 }
 
-/** Other secrets stay. */
+/** Replaces the tokens in a secrets file, preserving its other secrets. */
 export async function writeTokens(file: string, tokens: readonly TokenEntry[]): Promise<void> {
   const secrets = { ...secretsIn(file) };
-  // An upload leaves secrets alone that the file does not name, so their revoked tokens would stay valid.
+  // Empty unused secrets instead of deleting them. An upload leaves omitted secrets unchanged, so their
+  // revoked tokens would stay valid.
   for (const name of Object.keys(secrets)) if (MORE_TOKENS.test(name)) secrets[name] = "[]";
   Object.assign(secrets, secretsOf(tokens));
   try {
@@ -122,11 +132,15 @@ export async function writeTokens(file: string, tokens: readonly TokenEntry[]): 
   } catch (error) {
     throw new Problem(`The tokens were not saved: ${describeWriteError(error, file)}.`);
   }
-  // Otherwise a power failure could bring the earlier file back. Not every folder can be opened or synced.
+  // Sync the directory, so that a power failure can't bring back the old file. This is best effort, since not
+  // every directory supports it.
   await flush(dirname(file)).catch(() => {});
 }
 
-/** Wrangler also takes the format of `.env`. @throws {Problem} if Cloudflare or the cluster would refuse the secrets */
+/**
+ * Reads and validates a secrets file. Like wrangler, accepts both JSON and `.env` format.
+ * @throws {Problem} If Cloudflare or the cluster would reject the secrets.
+ */
 export function requireDeployable(file: string): Secrets {
   const text = readText(file);
   const secrets = text.trimStart().startsWith("{") ? secretsIn(file) : parseEnv(text);
