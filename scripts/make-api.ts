@@ -135,7 +135,7 @@ function nameOf({ $ref }: Schema): string | undefined {
   return $ref?.split("/").at(-1);
 }
 
-/** The schema of a request, and its forms if it has several. */
+/** Resolves a request body's schema, and its variants if it is a union. */
 function formsOf({ components: { schemas } }: Document, body: Schema) {
   const resolved = (schema: Schema): Schema => schemas[nameOf(schema) ?? ""] ?? schema;
   const schema = resolved(body);
