@@ -4,26 +4,37 @@ import type { ProofJob } from "./proof-job.ts";
 import type { Turn } from "./turn.ts";
 
 export interface Proved {
-  /** The proof has the form of the circuit's system. */
+  /** The proof, in the format of the circuit's proof system. */
   readonly proof: Record<string, unknown>;
-  /** Canonical decimals in the circuit's order. Empty for a program, whose output is part of its proof. */
+  /**
+   * The public inputs as canonical decimals, in the circuit's order. Empty for a zkVM program, whose output
+   * is part of its proof.
+   */
   readonly public_inputs: readonly string[];
-  /** The time for witness and proof, without the wait for a thread. */
+  /** The time spent calculating the witness and proving, excluding the wait for a thread. */
   readonly duration_ms: number;
-  /** Path of the file or folder that is the result of an external circuit. It takes the place of `proof`. */
+  /**
+   * For an external circuit, the path of the result file or directory, which is delivered instead of `proof`.
+   */
   readonly output?: string;
   /** The fingerprint of the witness command, if one has calculated the witness. */
   readonly calculator?: string;
   readonly measured?: Measured;
-  /** Call it with the cluster's verdict, because a program or a GPU can begin to make invalid proofs. */
+  /**
+   * Tells the prover whether the cluster accepted the proof, so that it can detect a program or GPU that has
+   * started to produce invalid proofs.
+   */
   readonly onVerdict?: (accepted: boolean) => Promise<Measured>;
 }
 
 export interface ProveOptions {
   readonly signal?: AbortSignal;
-  /** Paths of the files of the task, by name. If absent, those that the job names are downloaded. */
+  /**
+   * Local paths of the task's files, keyed by name. If omitted, the prover downloads the files listed in the
+   * job.
+   */
   readonly files?: Readonly<Record<string, string>> | undefined;
-  /** The hashes that those of `files` must have which came with the task. */
+  /** The expected hashes of the entries in `files` that were submitted with the task. */
   readonly hashes?: ReadonlyMap<string, string> | undefined;
   /** Called with the progress from 0 to 1, if the prover knows it. */
   readonly onProgress?: (share: number) => void;
@@ -36,19 +47,22 @@ export interface Prover {
   /** The circuits that this prover can prove now. */
   readonly circuits: readonly { readonly name: string; readonly vk_hash: string }[];
   /**
-   * Waits for a free thread and proves. Rejects with `ProverError`, or with an `AbortError` when `signal` is aborted: then the
-   * thread is ended at once and replaced.
+   * Waits for a free thread, and generates the proof. Rejects with a `ProverError` on failure. If `signal` is
+   * aborted, it rejects with an `AbortError`, and the thread is immediately terminated and replaced.
    */
   prove(job: ProofJob, options?: ProveOptions): Promise<Proved>;
-  /** Whether `prove` takes the `turn` of this job itself, after its downloads. Otherwise it is called when the turn has come. */
+  /**
+   * Whether `prove` requests admission for this job itself, through `turn`, after downloading its files. If
+   * not, the pool calls `prove` only once the job has been admitted.
+   */
   takesTurn?(job: ProofJob): boolean;
   /**
-   * Returns the milliseconds that a change to each circuit costs after the proofs of `coming`. It returns undefined if there are such
-   * costs, but none was measured yet.
+   * Estimates how many milliseconds it would take to switch to each circuit after proving the circuits in
+   * `coming`. Returns undefined if switching has a cost that hasn't been measured yet.
    */
   changeCosts?(coming: readonly string[]): Record<string, number> | undefined;
-  /** The number of slots that take no proofs for now, because they seem broken. */
+  /** The number of slots that are temporarily disabled because they appear to be broken. */
   readonly slotsInCooldown?: number;
-  /** Ends all proofs under way, which reject with an `AbortError`. */
+  /** Cancels all running proofs, which reject with an `AbortError`. */
   close(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** A rejected input ends its task permanently, but the fault may be this machine's. These functions ask what other workers say. */
+/**
+ * Rejecting an input fails its task permanently, but this machine could be at fault. These functions check
+ * whether other workers agree, or could still give a second opinion.
+ */
 import { ignoring } from "../../src/client/errors.ts";
 import { type Client, ClientError } from "../../src/client/index.ts";
 import { pagesOf } from "../../src/client/pages.ts";
@@ -21,9 +24,14 @@ export interface Rejection extends Task {
 }
 
 export interface Opinions {
-  /** The workers that have rejected the task in earlier attempts. Undefined if separate tenants hide the attempts. */
+  /**
+   * The workers that rejected the task in earlier attempts. Undefined if tenant isolation hides the attempts.
+   */
   readonly rejected_by: readonly string[] | undefined;
-  /** Whether one of them is still online, on another machine. A pool that restarts has a new id, but the same faults. */
+  /**
+   * Whether a worker that rejected the task is still online on a different machine. A different worker ID
+   * isn't enough, because a restarted pool has a new ID but the same faults.
+   */
   readonly is_rejected_elsewhere: boolean;
   /** Whether another worker can take the task, and has not rejected it yet. */
   readonly has_second_opinion: boolean;
@@ -31,7 +39,12 @@ export interface Opinions {
   readonly mayBypassWasm: boolean;
 }
 
-/** @param skips_failed whether a worker that has produced no valid proof without knowing why is no longer waited for */
+/**
+ * Queries the cluster for the workers that have rejected the task, and for those that could still try it.
+ *
+ * @param skips_failed Whether to stop waiting for workers that failed to produce a valid proof without
+ *   identifying the cause.
+ */
 async function readOpinions(
   client: Client,
   worker_id: string,
@@ -47,7 +60,8 @@ async function readOpinions(
     .filter(({ error }) => error?.startsWith(UNCONFIRMED))
     .map((rejected) => rejected.worker_id);
   if (task === undefined) {
-    // Separate tenants hide the attempts and the workers of other tokens. Each other worker gets two turns, because one may be lost.
+    // Tenant isolation hides other tokens' attempts and workers, so go by the number of provers. Allow two
+    // attempts for each other worker, because one may be lost.
     const provers = (await client.overview({ signal })).circuits?.[circuit]?.provers;
     if (provers !== undefined) {
       const othersRemain = attempt <= 2 * (provers - 1);
@@ -75,7 +89,7 @@ async function readOpinions(
       other !== worker_id && asked.has(other) && (host === undefined || host !== own_host),
   );
   const untried = online.filter(({ worker_id: other, draining, labels, capabilities = [] }) => {
-    // The labels of another token's worker are hidden.
+    // We can't see the labels of another token's worker, so assume that a worker without labels qualifies.
     const has_labels =
       Object.keys(labels).length === 0 ||
       Object.entries(requires).every(([name, value]) => labels[name] === value);
@@ -90,7 +104,10 @@ async function readOpinions(
   };
 }
 
-/** If the cluster doesn't respond, the result is the one that keeps the task open. */
+/**
+ * Like `readOpinions`, but if a request fails, it assumes that a second opinion is available, so that the
+ * task isn't failed permanently.
+ */
 export function opinionsOn(...question: Parameters<typeof readOpinions>): Promise<Opinions> {
   return readOpinions(...question).catch((cause: unknown) => {
     if (cause instanceof ClientError)
@@ -99,16 +116,20 @@ export function opinionsOn(...question: Parameters<typeof readOpinions>): Promis
   });
 }
 
-/** If the attempts are hidden, other workers get this many of them, however large the fleet is. */
+/**
+ * How many attempts to wait for a second opinion when the attempt history is hidden, regardless of the
+ * fleet's size.
+ */
 const HIDDEN_ATTEMPTS_MAX = 4;
 const REMEMBERED_MAX = 10_000;
 /** The fingerprint with which a worker of this process last rejected each task's witness, oldest first. */
 const rejected_here = new Map<string, string>();
 
 /**
- * Whether a witness that has just been rejected is wrong. That takes two rejections, each with its own download of the witness. The second
- * must come from another machine if there is one, and must otherwise have the same fingerprint as the first. Further workers aren't asked,
- * because each rejection costs two proofs.
+ * Decides whether a witness that was just rejected is definitely wrong. That requires two rejections, each
+ * from a separate download of the witness. The second must come from a different machine if one is available,
+ * and must otherwise have the same fingerprint as the first. We don't wait for more workers, because each
+ * rejection costs two proofs.
  */
 export async function confirmsWrongWitness(
   client: Client,

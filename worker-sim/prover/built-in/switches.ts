@@ -1,10 +1,12 @@
-// Decides when a Groth16 key switches to derived points (groth16/derivation.ts), and obtains them in the background.
+// Decides when a Groth16 key switches to derived points (groth16/derivation.ts), and obtains them in the
+// background.
 //
-// Every proof counts what its quotient would cost on the domain. A key switches only if that saves at least a tenth of a proof, and only once
-// the savings so far have reached the cost of obtaining the points (the ski-rental rule). Reading them from the disk is so cheap that one
-// proof usually justifies it. Deriving them takes a thread of the lowest priority, which no proof waits for.
+// Every proof estimates what it would have cost with derived points. A key switches only if that saves at
+// least 10% per proof, and only once the accumulated savings equal the cost of obtaining the points (the
+// ski-rental rule). Reading them from disk is so cheap that one proof usually justifies it. Deriving them
+// runs on a lowest-priority thread, and never blocks a proof.
 //
-// The counts depend on witnesses, so they stay in memory and are never logged.
+// The estimates depend on witnesses, so they are kept in memory and never logged.
 
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -23,45 +25,54 @@ import { type Request, START_ADDITIONS, startHelper } from "./helpers.ts";
 const GAIN_MIN = 0.1;
 /** The weight of the latest proof in the moving average of a key's sizes. */
 const LATEST_WEIGHT = 1 / 8;
-/** The thread of a derivation has a heap and WebAssembly memory of its own. */
+/** The overhead of a derivation thread, which has its own heap and WebAssembly memory. */
 const THREAD_BYTES = 80e6;
 /**
- * Each eviction multiplies the savings that the next read requires by this, so that a key doesn't keep switching back and forth. That is
- * undone step by step while the points stay in use.
+ * Each eviction multiplies the savings required for the next reload by this factor, so that a key doesn't
+ * keep switching back and forth. The backoff gradually decays while the points remain in use.
  */
 const BACKOFF = 4;
 
 export interface SwitchOptions {
   readonly store?: DerivedStore | undefined;
-  /** Admits the proofs that snarkjs repeats, for example after a wrong witness. Their memory must not cost a derivation. */
+  /**
+   * Admission control for proofs that snarkjs redoes, for example after a wrong witness. We use it to keep
+   * those proofs from displacing a running derivation.
+   */
   readonly fallbacks?: Pick<Machine, "bytes_beside_fallback" | "protect"> | undefined;
   readonly onSwitch?: (circuit: string, source: "derived" | "cached") => void;
-  /** A proof with derived points was invalid, although the same proof succeeded without them. */
+  /** Called when a proof was invalid with derived points, but succeeded without them. */
   readonly onBadPoints?: (circuit: string) => void;
 }
 
-/** What a proof has counted. */
+/** The MSM sizes measured during a proof. */
 export interface Counts {
   readonly circuit: string;
   readonly msm_sizes: readonly MsmSize[];
   readonly domain_sizes: DomainSizes;
 }
 
-/** What the switches need from the cache of loaded keys. */
+/** The operations that `Switches` needs from the key cache. */
 export interface KeyHolder {
-  /** Returns the memory that the derived points of a key may take. */
+  /** Returns the memory available for a key's derived points. */
   roomForPoints(path: string): number;
-  /** Returns the memory that a derivation may take while it runs. */
+  /** Returns the memory available for running a derivation. */
   roomForDerivation(path: string): number;
-  /** Gives a loaded key its derived points, or takes them away. */
+  /** Attaches derived points to a loaded key, or removes them if `derived` is undefined. */
   setDerived(path: string, derived: DerivedBases | undefined): void;
 }
 
 interface Tally {
   sizes: DomainSizes;
-  /** The additions that derived points have saved, or would have saved, since the latest switch, change of patience or attempt to derive them. */
+  /**
+   * The point additions that derived points have saved, or would have saved, since the last switch,
+   * derivation attempt or change to `patience`.
+   */
   savings: number;
-  /** The savings must reach this many times the cost of reading the points. */
+  /**
+   * The backoff multiplier. The points are read from disk once `savings` reaches this multiple of the cost of
+   * reading them.
+   */
   patience: number;
   /** Where the key's points came from, if it has any. */
   source?: "derived" | "cached" | undefined;
@@ -73,7 +84,10 @@ interface Job {
   derives: boolean;
 }
 
-/** Leaves out all precomputed points, which a long derivation would otherwise keep in memory after their eviction. */
+/**
+ * Extracts the parts of a key that a derivation needs. It omits precomputed points, which a long derivation
+ * would otherwise keep in memory after they are evicted.
+ */
 function sourceOf({ header, terms, rows, bases }: Groth16Key): DerivationSource {
   const plain = (points: Bases): Bases => ({ ...points, precomputation: undefined });
   return { header, terms, rows, bases: { C: plain(bases.C), H: plain(bases.H) } };
@@ -94,13 +108,16 @@ export class Switches {
     this.#options = options;
   }
 
-  /** Returns the memory of the points that are being derived, or of those that are being read. */
+  /** Returns the memory used by the running derivation, or by reads from disk that are in progress. */
   bytesOf(kind: "derivation" | "reads"): number {
     const jobs = [...this.#jobs.values()].filter(({ derives }) => derives === (kind === "derivation"));
     return jobs.reduce((sum, { bytes, abort }) => sum + (abort.signal.aborted ? 0 : bytes), 0);
   }
 
-  /** Whether evicting this key or its points would waste a derivation, because that is still running or has left no file. */
+  /**
+   * Whether evicting this key or its points would waste a derivation that is still running, or whose result
+   * isn't on disk.
+   */
   isCostly(path: string): boolean {
     const job = this.#jobs.get(path);
     if (job?.derives) return !job.abort.signal.aborted;
@@ -108,12 +125,15 @@ export class Switches {
     return this.#tallies.get(path)?.source !== undefined && !existsSync(this.#fileOf(path) ?? "");
   }
 
-  /** Returns the sizes for which the next proof on the domain should plan its MSMs. */
+  /** Returns the MSM sizes to expect in the next proof that uses derived points. */
   sizesOf(path: string): DomainSizes | undefined {
     return this.#tallies.get(path)?.sizes;
   }
 
-  /** Call this after each valid proof with a loaded key. */
+  /**
+   * Updates a loaded key's savings, and switches to or from derived points if warranted. Call it after each
+   * valid proof.
+   */
   count(path: string, key: Groth16Key, { circuit, msm_sizes, domain_sizes }: Counts): void {
     const tally = this.#tallies.get(path) ?? { sizes: domain_sizes, savings: 0, patience: 1 };
     this.#tallies.set(path, tally);
@@ -125,7 +145,7 @@ export class Switches {
       tally.savings += on_coset - on_domain;
       if (tally.savings >= BACKOFF * tally.patience * derivationCosts(key).read.additions)
         Object.assign(tally, { savings: 0, patience: Math.max(1, tally.patience / BACKOFF) });
-      // The witnesses can change so much that the derived points no longer pay.
+      // Switch back if the witnesses have changed so much that derived points are now slower.
       if (on_domain > on_coset) this.evict(path);
       return;
     }
@@ -144,12 +164,12 @@ export class Switches {
     this.#keys.setDerived(path, undefined);
   }
 
-  /** Drops a key's derived points from memory and from the disk, because they have spoiled a proof. */
+  /** Deletes a key's derived points from memory and disk after they have caused an invalid proof. */
   async discard(path: string, circuit: string): Promise<void> {
     if (this.#tallies.get(path)?.source === "derived") this.#barred.add(path);
     this.evict(path);
     this.#options.onBadPoints?.(circuit);
-    // This job keeps the next proof from reading the file again.
+    // Register a placeholder job, so that the next proof doesn't read the file before it is deleted.
     this.#jobs.set(path, { abort: new AbortController(), bytes: 0, derives: false });
     await this.#removeFile(path);
     this.#jobs.delete(path);
@@ -160,7 +180,7 @@ export class Switches {
     for (const { abort } of this.#jobs.values()) abort.abort();
   }
 
-  /** Call this when a key is evicted from memory. */
+  /** Cancels a key's background work and clears its statistics. Call it when the key is evicted. */
   forget(path: string): void {
     this.#jobs.get(path)?.abort.abort();
     this.#tallies.delete(path);
@@ -209,7 +229,10 @@ export class Switches {
     this.#options.onSwitch?.(circuit, tally.source);
   }
 
-  /** Under a limit on virtual memory, the addresses for another thread are already promised to the proofs (address-space.ts). */
+  /**
+   * Whether a derivation can start now. It never can under a virtual memory limit, because the address space
+   * for an extra thread is already allotted to proofs (address-space.ts).
+   */
   #mayDerive(path: string, bytes: number): boolean {
     const is_free = ![...this.#jobs.values()].some(({ derives }) => derives);
     return is_free && ADDRESS_LIMIT === undefined && bytes <= this.#keys.roomForDerivation(path);
@@ -240,7 +263,7 @@ export class Switches {
     await this.#options.store?.save(file, bytes, content);
   }
 
-  /** Derives the points in a new thread, and resolves when that has exited. */
+  /** Derives the points in a new thread, and resolves once the thread has exited. */
   async #derive(source: DerivationSource, signal: AbortSignal): Promise<DerivedBases | undefined> {
     const helper = startHelper()?.on("error", () => {});
     if (helper === undefined) return undefined;

@@ -1,7 +1,7 @@
-// Finds out why a registered circom circuit yields no valid proof: a wrong witness file, a wasm that doesn't
-// match the zkey, or a faulty machine. The cluster takes several `no-proof` failures in a row for a broken
-// machine, so the first two need their own error codes. Those codes fail the task permanently, so we blame
-// the machine unless there is evidence against the files.
+// Determines why a registered circom circuit yields no valid proof: a wrong witness file, a wasm that doesn't
+// match the zkey, or a faulty machine. The cluster interprets consecutive `no-proof` failures as a broken
+// machine, so the first two causes need their own error codes. Those codes fail the task permanently, so we
+// blame the machine unless there is evidence against the files.
 
 import { randomUUID } from "node:crypto";
 import { hashOf } from "../../artifacts/fetch-file.ts";
@@ -36,7 +36,10 @@ export function diagnosingProver(
    * still tried, and a pair that has ever produced a valid proof always gets the full diagnosis.
    */
   const pairs = new Map<string, "proved" | "mismatched">();
-  /** The paths of the keys that were once damaged. Such a copy stays loaded for as long as other proofs use it. */
+  /**
+   * The paths of keys that were found damaged at some point. A damaged copy remains loaded for as long as
+   * other proofs use it.
+   */
   const suspectKeys = new Set<string>();
 
   /** Whether this machine can prove a witness that is known to be right. The circuit is tiny, so it needs no memory reservation. */
@@ -49,7 +52,10 @@ export function diagnosingProver(
     );
   }
 
-  /** Throws unless the key and the task's witness on disk still have their hashes. The thread checks the wasm. */
+  /**
+   * Throws unless the key and the task's witness on disk still match their hashes. The proving thread checks
+   * the wasm.
+   */
   async function assertIntact({ order, zkeySha256, witnessSha256, signal }: Attempt): Promise<void> {
     const zkey = zkeyOf(order);
     const witness = order.task_files?.witness;
@@ -68,7 +74,7 @@ export function diagnosingProver(
     const { order, signal } = attempt;
     await assertIntact(attempt);
     if (fingerprint === undefined) {
-      // The loaded copy of the key may be what is damaged.
+      // Evict the key, in case its in-memory copy is corrupted.
       forget(zkeyOf(order));
       throw new ProverError(
         "prover-crashed",
