@@ -1,6 +1,6 @@
 /**
- * What may be sent before it is durable, what a batch must contain, and what is restored after a crash at
- * each of its steps. The host's own storage is tested with the host.
+ * Tests which messages may be sent before a batch is durable, what a batch must contain, and how a replica
+ * recovers from a crash at each step of processing one. The real storage layer is tested in test/replica.
  */
 import { describe, expect, test } from "vitest";
 import { createRaft, type Ready } from "../../src/raft/index.ts";
@@ -8,14 +8,14 @@ import { Disk } from "./harness/disk.ts";
 import { append, at, heartbeat, matched, outcomes, vote, voteAnswer } from "./harness/messages.ts";
 import { command, LIMITS, log, optionsFor, Replica, TIMING, voters } from "./harness/replica.ts";
 
-/** The next batch, which must exist; it is not carried out. */
+/** Takes the next batch without processing it. Throws if there is none. */
 function take({ raft }: Replica): Ready<string> {
   const ready = raft.takeReady();
   if (ready === undefined) throw new Error("there is no batch");
   return ready;
 }
 
-/** Takes the next batch and writes it, without reporting it. */
+/** Takes the next batch and writes it to disk, without telling Raft that it is durable. */
 function write(replica: Replica): Ready<string> {
   const ready = take(replica);
   if (ready.persist !== undefined) replica.disk.write(ready.persist);
@@ -36,7 +36,7 @@ describe("a batch", () => {
     expect(types(ready.sendAfterPersist)).toEqual(["vote-response"]);
   });
 
-  test("trap 02: holds a vote back also if its term is already durable", () => {
+  test("trap 02: holds a vote back even if its term is already durable", () => {
     const a = new Replica("a", { hardState: { term: 3, commit: 0 } });
     a.raft.step(vote(["b", "a", 3], at(0, 0)));
     const ready = take(a);
@@ -75,7 +75,7 @@ describe("a batch", () => {
     expect(a.raft.wakeAt).toBe(5_200);
   });
 
-  test("does not count a vote for an earlier term that became durable meanwhile", () => {
+  test("does not count a candidate's own vote if it becomes durable only after the next term has started", () => {
     const a = new Replica("a", {}, { preVote: false });
     a.raft.tick(400);
     const first = take(a);
@@ -104,7 +104,7 @@ describe("a batch", () => {
     expect(outcomes(sendAfterPersist)).toEqual([{ type: "matched", through: 1 }]);
   });
 
-  test("is taken once, and nothing in it changes afterwards", () => {
+  test("is returned only once, and is never mutated afterward", () => {
     const a = new Replica("a");
     a.lead("b");
     a.raft.propose("x");
@@ -117,7 +117,7 @@ describe("a batch", () => {
     expect(ready).toEqual(copy);
   });
 
-  test("hands out committed entries once, in order, and no more bytes than committedBytes", () => {
+  test("returns committed entries once and in order, within the committedBytes limit", () => {
     const a = new Replica("a", { entries: log(1, 1, 1, 1, 1) }, { limits: { ...LIMITS, committedBytes: 6 } });
     a.raft.step(heartbeat(["b", "a", 1], { commit: 5 }));
     const parts = Array.from({ length: 3 }, () => take(a).committed.map(({ index }) => index));
@@ -125,7 +125,7 @@ describe("a batch", () => {
     expect(a.raft.takeReady()).toBeUndefined();
   });
 
-  test("contains no committed entry that is not written with it or before it", () => {
+  test("includes a committed entry only if this or an earlier batch persists it", () => {
     const a = new Replica("a");
     a.raft.step(append(["b", "a", 1], at(0, 0), log(1, 1), { commit: 2 }));
     const { persist, committed } = take(a);
@@ -133,7 +133,7 @@ describe("a batch", () => {
   });
 });
 
-describe("several batches that are written at the same time", () => {
+describe("concurrently written batches", () => {
   test("contain only new entries", () => {
     const a = new Replica("a");
     a.lead("b");
@@ -167,7 +167,7 @@ describe("several batches that are written at the same time", () => {
     expect(() => a.raft.advance({ applied: 99 })).toThrow(/99/);
   });
 
-  test("trap 36: a completed write does not make entries durable that replaced its own", () => {
+  test("trap 36: completing a write does not mark the entries that overwrote it as durable", () => {
     const a = new Replica("a");
     const original = log(1, 1);
     a.raft.step(append(["b", "a", 1], at(0, 0), original));
@@ -187,7 +187,7 @@ describe("several batches that are written at the same time", () => {
     }
   });
 
-  test("a durable batch without entries makes no later entries durable", () => {
+  test("acknowledge a duplicate append in sendAfterPersist, without writing its entries again", () => {
     const a = new Replica("a");
     a.raft.step(append(["b", "a", 1], at(0, 0), log(1, 1)));
     const first = take(a);
@@ -200,7 +200,7 @@ describe("several batches that are written at the same time", () => {
 });
 
 describe("a crash", () => {
-  test("trap 37: at any step of a batch neither repeats nor loses a command", () => {
+  test("trap 37: never duplicates or loses a command, whichever step of a batch it interrupts", () => {
     const entries = log(1, 1, 1, 1);
     for (const step of ["before the write", "after the write", "after applying", "after everything"]) {
       const a = new Replica("a");
@@ -241,7 +241,7 @@ describe("a crash", () => {
     });
   });
 
-  test("keeps the name of the leader as a hint, without leader stickiness", () => {
+  test("preserves the leader's ID as a hint, but not leader stickiness", () => {
     const a = new Replica("a");
     a.step(heartbeat(["b", "a", 1]));
     a.restart();
@@ -250,7 +250,7 @@ describe("a crash", () => {
     expect(a.step(vote(["c", "a", 2], at(0, 0)))).toMatchObject([{ type: "vote-response", granted: true }]);
   });
 
-  test("ends leadership, and the replica does not name itself as the leader", () => {
+  test("turns a leader into a follower that no longer reports itself as the leader", () => {
     const a = new Replica("a");
     a.lead("b");
     a.restart();
@@ -267,7 +267,7 @@ describe("a crash", () => {
   });
 });
 
-describe("a restored state that contradicts itself is refused", () => {
+describe("rejects inconsistent restored state", () => {
   test.each([
     [
       "a log newer than the term",
@@ -284,7 +284,7 @@ describe("a restored state that contradicts itself is refused", () => {
     expect(() => createRaft(optionsFor("a", disk))).toThrow(complaint);
   });
 
-  test("a log without entries that are not applied yet", () => {
+  test("a log that was compacted past the applied index", () => {
     const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 3 } });
     a.disk.cutThrough(3);
     a.disk.applied = 1;

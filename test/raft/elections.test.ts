@@ -1,6 +1,6 @@
 /**
- * Elections: votes, pre-votes, leader stickiness and their timers, mostly on single replicas. Groups with
- * faults are in simulation.test.ts.
+ * Tests votes, pre-votes, leader stickiness and election timers, mostly on a single replica.
+ * simulation.test.ts covers whole groups under faults.
  */
 import { describe, expect, test } from "vitest";
 import { Random } from "./simulation/random.ts";
@@ -23,7 +23,7 @@ import { log, Replica, TIMING, voters } from "./harness/replica.ts";
 const HOUR = 3_600_000;
 
 describe("votes", () => {
-  test("trap 04: a vote binds only for its own term", () => {
+  test("trap 04: a replica votes for one candidate per term, and may vote differently in the next", () => {
     const a = new Replica("a");
     expect(only(a.step(vote(["b", "a", 1], at(0, 0))), "vote-response")).toMatchObject([{ granted: true }]);
     expect(only(a.step(vote(["c", "a", 1], at(0, 0))), "vote-response")).toMatchObject([{ granted: false }]);
@@ -34,7 +34,7 @@ describe("votes", () => {
     expect(a.disk.durable.hardState).toMatchObject({ term: 2, vote: "c" });
   });
 
-  test("trap 04: a vote stays after a candidacy or leadership that ends within its term", () => {
+  test("trap 04: a candidate or leader that steps down does not vote again in the same term", () => {
     const deposed = new Replica("a");
     deposed.lead("b");
     deposed.tick(TIMING.leaderStickiness);
@@ -42,7 +42,7 @@ describe("votes", () => {
     const beaten = new Replica("a", {}, { preVote: false });
     beaten.wake();
     beaten.step(heartbeat(["b", "a", 1]));
-    // A pre-candidate has no leader.
+    // Let the election timer expire, so that the replica forgets its leader.
     beaten.tick(beaten.now + TIMING.electionTimeout[1]);
     for (const a of [deposed, beaten]) {
       expect(a.status).toMatchObject({ term: a === beaten ? 2 : 1, vote: "a" });
@@ -64,7 +64,7 @@ describe("votes", () => {
     ["longer, older term", [1, 2], at(1, 9), false],
     ["shorter, newer term", [1, 1, 1], at(2, 1), true],
   ] as const)(
-    "trap 05: a voter refuses a candidate whose log is less up to date (%s)",
+    "trap 05: a vote is granted only if the candidate's log is at least as up to date (%s)",
     (_, terms, last, granted) => {
       const a = new Replica("a", { entries: log(...terms) });
       expect(only(a.step(preVote(["b", "a", 3], last)), "pre-vote-response")).toMatchObject([{ granted }]);
@@ -105,7 +105,7 @@ describe("votes", () => {
     expect(a.raft.wakeAt).toBeGreaterThanOrEqual(TIMING.electionTimeout[0]);
   });
 
-  test("a candidate counts each voter once, and no other replica", () => {
+  test("a candidate counts each voter once, and ignores votes from non-members", () => {
     const a = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     a.wake();
     const answers = [
@@ -121,7 +121,7 @@ describe("votes", () => {
     expect(a.status.role).toBe("leader");
   });
 
-  test("a late refusal does not revoke a vote", () => {
+  test("a late rejection does not revoke a granted vote", () => {
     const a = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     a.wake();
     a.step(
@@ -132,7 +132,7 @@ describe("votes", () => {
     expect(a.status.role).toBe("leader");
   });
 
-  test("votes of an earlier term are not counted", () => {
+  test("votes from an earlier term are not counted", () => {
     const a = new Replica("a", {}, { preVote: false });
     a.wake();
     a.wake();
@@ -141,7 +141,7 @@ describe("votes", () => {
     expect(a.status.role).toBe("candidate");
   });
 
-  test("a candidate follows the leader of its term, and a newer term ends any role", () => {
+  test("a candidate follows a leader of the same term, and a leader steps down when it sees a newer term", () => {
     const a = new Replica("a", {}, { preVote: false });
     a.wake();
     a.step(heartbeat(["b", "a", 1]));
@@ -175,7 +175,7 @@ describe("timers", () => {
     expect(a.status).toMatchObject({ role: "follower", leader: "b" });
   });
 
-  test("trap 10: pre-votes, refused votes and former leaders do not reset the election timer", () => {
+  test("trap 10: pre-votes, rejected vote requests and stale leaders do not reset the election timer", () => {
     const a = new Replica("a", { entries: log(2) }, { random: () => 0.5 });
     const due = a.raft.wakeAt ?? 0;
     a.tick(100);
@@ -186,24 +186,24 @@ describe("timers", () => {
       append(["c", "a", 1], at(0, 0)),
     );
     expect(a.raft.wakeAt).toBe(due);
-    // Only a granted vote does. It is the second term without a leader.
+    // Granting a vote does reset the timer. The timeout doubles, because this is the second leaderless term.
     a.step(vote(["b", "a", 4], at(2, 1)));
     expect(a.raft.wakeAt).toBe(100 + 2 * due);
   });
 
-  test("trap 15: leader stickiness has ended after an hour without events", () => {
+  test("trap 15: leader stickiness expires even if the replica receives no ticks for an hour", () => {
     const a = new Replica("a");
     a.step(heartbeat(["b", "a", 1]));
     expect(only(a.step(preVote(["c", "a", 2], at(0, 0))), "pre-vote-response")).toMatchObject([
       { granted: false },
     ]);
-    // The time is set, and the request arrives before the replica can start an election.
+    // Advance the clock without processing a batch, so that the request arrives before the replica campaigns.
     a.raft.tick(HOUR);
     const sent = a.step(preVote(["c", "a", 2], at(0, 0)));
     expect(only(sent, "pre-vote-response")).toMatchObject([{ granted: true }]);
   });
 
-  test("trap 42: replicas rarely time out together, and each timeout is drawn again", () => {
+  test("trap 42: election timeouts are randomized each time, so replicas rarely time out together", () => {
     const random = new Random(44);
     let together = 0;
     for (let round = 0; round < 500; round += 1) {
@@ -229,7 +229,7 @@ describe("timers", () => {
     }
   });
 
-  test("trap 42: a new timeout is drawn after an election without a winner", () => {
+  test("trap 42: a replica picks a new random timeout after an election without a winner", () => {
     for (const preVote of [true, false]) {
       const chances = [0.1, 0.6, 0.3, 0.9, 0.2, 0.7];
       const drawn = [...chances];
@@ -242,7 +242,7 @@ describe("timers", () => {
     }
   });
 
-  test("timeouts that have grown are as short as before once there is a leader", () => {
+  test("the election backoff resets once there is a leader", () => {
     const a = new Replica("a", {}, { preVote: false, random: () => 0 });
     for (let term = 1; term <= 10; term++) a.wake();
     expect(a.raft.wakeAt).toBe(a.now + 1_600);
@@ -250,7 +250,7 @@ describe("timers", () => {
     expect(a.raft.wakeAt).toBe(a.now + 200);
   });
 
-  test("the host extends running timeouts: followers stay loyal, and the leader stays", () => {
+  test("extendTimeouts extends the running election, stickiness and step-down timers", () => {
     const [a, b] = [new Replica("a"), new Replica("b", {}, { random: () => 0 })];
     a.lead("b");
     b.step(heartbeat(["a", "b", 1]));
@@ -264,10 +264,11 @@ describe("timers", () => {
     expect([a.status.role, b.status.role]).toEqual(["follower", "pre-candidate"]);
   });
 
-  test("nothing is due after a tick at wakeAt, also with fractions of milliseconds", () => {
+  test("a tick at wakeAt always moves wakeAt forward, even with fractional milliseconds", () => {
     const random = new Random(3);
     for (let round = 0; round < 300; round += 1) {
-      // Adding to a third can lose the last bit when the sum passes a power of two.
+      // Start at a fractional time just below a power of two, where adding a timeout can round off the last
+      // bit.
       const now = 2 ** 12 - (random.next() * 1_000) / 3;
       const a = new Replica("a", {}, { now, random: random.next });
       a.lead("b");
@@ -280,7 +281,7 @@ describe("timers", () => {
     }
   });
 
-  test("a clock that is set back stands still until it has caught up", () => {
+  test("a tick with an earlier time does not move Raft's clock backward", () => {
     const a = new Replica("a");
     a.tick(150);
     a.tick(10);
@@ -288,7 +289,7 @@ describe("timers", () => {
     expect(a.raft.wakeAt).toBeGreaterThanOrEqual(150 + TIMING.electionTimeout[0]);
   });
 
-  test("a leader that does not hear from a majority steps down after leaderStickiness, which is when it wakes", () => {
+  test("a leader that hears from no quorum wakes and steps down exactly after leaderStickiness", () => {
     const a = new Replica("a");
     a.tick(1_000);
     a.lead("b");
@@ -305,7 +306,7 @@ describe("timers", () => {
     expect(a.status).toMatchObject({ role: "follower", term: 1 });
   });
 
-  test("without checkQuorum such a leader stays, but refuses proposals", () => {
+  test("without checkQuorum, a leader that lost its quorum keeps its role but rejects requests", () => {
     const a = new Replica("a", {}, { checkQuorum: false });
     a.lead("b");
     a.tick(TIMING.leaderStickiness);
@@ -328,7 +329,7 @@ describe("timers", () => {
 });
 
 describe("pre-votes", () => {
-  test("trap 11: a pre-vote request changes neither hard state, role, leader nor wakeAt", () => {
+  test("trap 11: a pre-vote request does not change the hard state, role, leader or wakeAt", () => {
     const a = new Replica(
       "a",
       { entries: log(1), hardState: { term: 1, vote: "b", commit: 0 } },
@@ -348,7 +349,7 @@ describe("pre-votes", () => {
     expect(a.batches.filter(({ persist }) => persist !== undefined)).toHaveLength(writes);
   });
 
-  test("a pre-candidate changes neither term nor vote until a majority would agree", () => {
+  test("a pre-candidate keeps its term and vote until a quorum grants its pre-vote", () => {
     const a = new Replica("a");
     expect(only(a.wake(), "pre-vote-request")).toMatchObject([{ term: 1 }, { term: 1 }]);
     expect(a.status).toMatchObject({ role: "pre-candidate", term: 0 });
@@ -390,18 +391,18 @@ describe("pre-votes", () => {
     expect(b.status.term).toBe(c.status.term);
   });
 
-  test("trap 12: a refused pre-vote carries the newer term", () => {
+  test("trap 12: a pre-vote rejection carries the voter's newer term", () => {
     const stale = new Replica("a", { hardState: { term: 1, commit: 0 } });
     const ahead = new Replica("b", { hardState: { term: 4, vote: "c", commit: 0 } });
     stale.step(...ahead.step(...stale.wake()));
     expect(stale.status).toMatchObject({ role: "follower", term: 4 });
   });
 
-  test("trap 13: two candidates do not refuse each other because of the leader that both lost", () => {
+  test("trap 13: leader stickiness does not make two pre-candidates reject each other", () => {
     const b = new Replica("b");
     const c = new Replica("c");
     for (const replica of [b, c]) replica.step(heartbeat(["a", replica.id, 1]));
-    // Both campaign within leaderStickiness. As followers they would refuse.
+    // Both campaign within leaderStickiness, so they would reject the request if they were still followers.
     b.raft.campaign();
     c.raft.campaign();
     const questions = [...b.pump(), ...c.pump()];
@@ -409,7 +410,7 @@ describe("pre-votes", () => {
     expect(only(answers, "pre-vote-response").filter(({ granted }) => granted)).toHaveLength(2);
   });
 
-  test("one of two replicas that campaign at the same time wins", () => {
+  test("when two replicas campaign simultaneously, one of them wins", () => {
     const group = new Group(voters("a", "b", "c"));
     group.elect("a");
     group.isolate("a");
@@ -420,7 +421,7 @@ describe("pre-votes", () => {
     expect(c.status).toMatchObject({ role: "follower", leader: "b", term: 2 });
   });
 
-  test("a replica does not campaign against the one to which it has just promised its vote", () => {
+  test("a replica delays its own campaign by one heartbeat interval after granting a pre-vote", () => {
     const b = new Replica("b");
     const due = b.raft.wakeAt ?? 0;
     b.tick(due - 1);
@@ -440,7 +441,7 @@ describe("pre-votes", () => {
     }
   });
 
-  test("a candidate that was refused asks again when the voter has lost its leader too", () => {
+  test("a rejected pre-candidate retries once the voter has also lost its leader", () => {
     const group = new Group(voters("a", "b", "c"));
     const a = group.elect("a");
     const [b, c] = [group.get("b"), group.get("c")];
@@ -465,7 +466,7 @@ describe("pre-votes", () => {
     expect(only(b.step(vote(["c", "b", 3], at(0, 0))), "vote-response")).toMatchObject([{ granted: true }]);
   });
 
-  test("a pre-vote for the term that the voter is in is granted only while its vote is free", () => {
+  test("a pre-vote for the voter's current term is granted unless it has voted for another candidate", () => {
     const a = new Replica("a", { hardState: { term: 2, commit: 0 } });
     expect(a.step(preVote(["b", "a", 2], at(0, 0)))).toMatchObject([{ granted: true, term: 2 }]);
     expect(a.step(preVote(["b", "a", 1], at(0, 0)))).toMatchObject([{ granted: false, term: 2 }]);
@@ -474,7 +475,7 @@ describe("pre-votes", () => {
     expect(a.step(preVote(["c", "a", 2], at(0, 0)))).toMatchObject([{ granted: true, term: 2 }]);
   });
 
-  test("trap 45: pre-vote grants that arrive after the election start no second campaign", () => {
+  test("trap 45: late pre-vote grants do not start a second campaign", () => {
     const a = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") });
     a.wake();
     a.wake();
@@ -524,7 +525,7 @@ describe("leader stickiness", () => {
     expect(leader.status).toMatchObject({ role: "follower", term: 7 });
   });
 
-  test("a leader that was restarted is elected again at once", () => {
+  test("a restarted leader is reelected immediately", () => {
     const group = new Group(voters("a", "b", "c"));
     const a = group.elect("a");
     a.restart();
@@ -536,7 +537,7 @@ describe("leader stickiness", () => {
     expect(voter.step(vote(["a", "b", 2], at(0, 0)))).toMatchObject([{ granted: true, term: 2 }]);
   });
 
-  test("a leader is replaced at once if a majority knows that it is gone, not before", () => {
+  test("a leader is replaced as soon as a quorum knows that it is gone, but no sooner", () => {
     const group = new Group(voters("a", "b", "c"));
     const a = group.elect("a");
     const [b, c] = [group.get("b"), group.get("c")];
@@ -550,7 +551,7 @@ describe("leader stickiness", () => {
     expect(group.leader?.status).toMatchObject({ id: "c", term: 2 });
   });
 
-  test("news that its leader is gone has no effect on a leader, in another term, or in an idle group", () => {
+  test("reportLeaderGone has no effect on a leader, for a different term, or in an idle group", () => {
     const leader = new Replica("a");
     leader.lead("b");
     const follower = new Replica("a");

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Replica, voters } from "./harness/replica.ts";
 
-test("a group of one elects itself, commits and serves reads as soon as its own disk allows", () => {
+test("a single-replica group elects itself, commits and serves reads, waiting only for its own disk", () => {
   const alone = new Replica("a", { configuration: voters("a") });
   expect(alone.raft.wakeAt).toBe(0);
   alone.tick(0);

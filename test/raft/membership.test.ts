@@ -1,6 +1,6 @@
 /**
- * Membership changes: learners, promotions, removals, joint configurations, and what must be refused.
- * Changes under random faults are in the simulation.
+ * Tests membership changes: learners, promotions, removals, joint consensus and invalid requests. The
+ * simulation covers changes under random faults.
  */
 import { describe, expect, test } from "vitest";
 import type { Configuration, MembershipChange, Outcome } from "../../src/raft/index.ts";
@@ -18,14 +18,14 @@ function refusal(outcome: Outcome): unknown {
   return outcome.type === "refused" ? outcome.refusal : outcome;
 }
 
-/** A group whose first voter leads and has committed an entry of its term. */
+/** Creates a group in which the first voter is the leader and has committed an entry in its term. */
 function led(...ids: readonly string[]): Group {
   const group = new Group(voters(...ids));
   group.elect(ids[0] ?? "");
   return group;
 }
 
-/** The leader makes `changes`, and all replicas receive them. */
+/** Proposes `changes` at the leader, and delivers the resulting messages. */
 function change(group: Group, ...changes: readonly MembershipChange[]): void {
   const outcome = group.leader?.raft.proposeMembership(changes);
   if (outcome?.type !== "appended") throw new Error(`change ${JSON.stringify(outcome)}`);
@@ -47,7 +47,7 @@ describe("a learner", () => {
     expect(d.raft.wakeAt).toBeUndefined();
   });
 
-  test("becomes a voter in one entry and may lead", () => {
+  test("is promoted by a single entry, and can then become the leader", () => {
     const group = led("a", "b", "c");
     const d = group.join("d");
     change(group, addLearner("d"));
@@ -59,7 +59,7 @@ describe("a learner", () => {
     expect(d.status).toMatchObject({ role: "leader", term: 2 });
   });
 
-  test("trap 23: is counted neither for commitment nor for an election", () => {
+  test("trap 23: does not count toward the quorum that commits an entry", () => {
     const a = new Replica("a", { configuration: { ...voters("a", "b", "c"), learners: ["d"] } });
     a.lead("b");
     a.step(matched(["d", "a", 1], 1));
@@ -68,7 +68,7 @@ describe("a learner", () => {
     expect(a.status.commit).toBe(1);
   });
 
-  test("trap 23: votes for the only possible leader although it has not received its own promotion", () => {
+  test("trap 23: votes even if it has not yet learned of its own promotion", () => {
     // The leader crashes when only b has received the promotion of d. b needs the vote of d, which is a
     // voter in b's configuration and a learner in its own.
     const group = led("a", "b");
@@ -89,14 +89,14 @@ describe("a learner", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     expect(refusal(a.raft.proposeMembership([promote("d")]))).toMatchObject({ type: "invalid-change" });
-    // It has never responded.
+    // The learner has been added, but has never responded.
     change(group, addLearner("d"));
     expect(refusal(a.raft.proposeMembership([promote("d")]))).toEqual({ type: "learner-behind", matched: 0 });
-    // It responds, and all committed entries were sent to it.
+    // The learner starts, and receives all committed entries.
     const d = group.join("d");
     group.pass(2 * heartbeatInterval);
     expect(d.status.lastLog).toEqual(at(1, 2));
-    // It stops responding with appends in flight.
+    // The learner stops responding while appends are in flight.
     group.isolate("d");
     a.raft.propose("x");
     group.settle();
@@ -108,7 +108,7 @@ describe("a learner", () => {
     expect(a.status.configuration).toEqual(voters("a", "b", "c", "d"));
   });
 
-  test("trap 24: is not promoted while committed entries wait for room in its window", () => {
+  test("trap 24: is not promoted while its full in-flight window is holding back committed entries", () => {
     const a = new Replica(
       "a",
       { configuration: { ...voters("a", "b", "c"), learners: ["d"] } },
@@ -126,7 +126,7 @@ describe("a learner", () => {
     expect(a.raft.proposeMembership([promote("d")])).toMatchObject({ type: "appended" });
   });
 
-  test("trap 24: is not promoted while it lacks many entries, also if new entries may wait for it", () => {
+  test("trap 24: is not promoted while it is far behind, even if mayLag allows it to lag", () => {
     const a = new Replica(
       "a",
       { configuration: { ...voters("a", "b", "c"), learners: ["d"] } },
@@ -148,8 +148,8 @@ describe("a learner", () => {
   });
 });
 
-describe("a change is refused", () => {
-  test("by a replica that does not lead, which names the leader", () => {
+describe("a membership change is rejected", () => {
+  test("by a follower, which reports who the leader is", () => {
     const group = led("a", "b", "c");
     expect(refusal(group.get("b").raft.proposeMembership([addLearner("d")]))).toEqual({
       type: "not-leader",
@@ -192,7 +192,7 @@ describe("a change is refused", () => {
     expect(a.raft.proposeMembership([addLearner("e")])).toMatchObject({ type: "appended" });
   });
 
-  test("when the leader does not hear from a majority", () => {
+  test("when the leader has not heard from a quorum", () => {
     const a = new Replica("a", {}, { checkQuorum: false });
     a.lead("b");
     a.step(matched(["b", "a", 1], 1));
@@ -221,8 +221,8 @@ describe("a change is refused", () => {
   });
 });
 
-describe("the removal of a voter", () => {
-  test("takes one entry, and the majority counts without it at once", () => {
+describe("removing a voter", () => {
+  test("takes one entry, and shrinks the quorum immediately", () => {
     const group = led("a", "b", "c", "d");
     group.isolate("c", "d");
     const a = group.get("a");
@@ -232,7 +232,7 @@ describe("the removal of a voter", () => {
     expect([...a.leading.progress.keys()]).toEqual(["b", "c"]);
   });
 
-  test("ends replication, and responses of the removed replica are ignored", () => {
+  test("makes the leader stop replicating to it and ignore its responses", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     change(group, remove("c"));
@@ -245,13 +245,14 @@ describe("the removal of a voter", () => {
     expect(a.status.commit).toBe(3);
   });
 
-  test("trap 26: by itself as leader: it leads until the change is committed, does not count itself, then steps down", () => {
+  test("trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     group.isolate("a");
     expect(a.raft.proposeMembership([remove("a")])).toMatchObject({ type: "appended" });
     const lost = [...a.pump(), ...a.propose("x")];
-    // One acknowledgement is not a majority of b and c, and its own disk does not count.
+    // The quorum is now both b and c. The leader's own disk no longer counts, so one acknowledgment isn't
+    // enough.
     a.step(matched(["b", "a", 1], 3));
     expect(a.status).toMatchObject({ role: "leader", commit: 1 });
     a.read("r");
@@ -267,19 +268,23 @@ describe("the removal of a voter", () => {
     expect(a.pump()).toEqual([]);
     group.pass(TIMING.electionTimeout[1] + heartbeatInterval);
     expect(["b", "c"]).toContain(group.leader?.id);
-    // The former leader accepted x after its removal. It was not acknowledged, but it is not lost here.
+    // The old leader accepted x after proposing its own removal and never acknowledged it, but in this run
+    // the new leader commits it.
     expect(group.leader?.status).toMatchObject({ configuration: voters("b", "c"), term: 2, commit: 4 });
   });
 });
 
-describe("changes of several votes", () => {
+describe("changes that affect several voters", () => {
   function joint(group: Group): Extract<Configuration, { type: "joint" }> {
     const configuration = group.leader?.status.configuration;
     if (configuration?.type !== "joint") throw new Error(JSON.stringify(configuration));
     return configuration;
   }
 
-  /** a leads a, b and c, and replaces b and c by the learners d and e, which have caught up. */
+  /**
+   * Creates a group of a, b and c whose leader, a, has just proposed replacing b and c with the caught-up
+   * learners d and e.
+   */
   function expanding(): Group {
     const group = led("a", "b", "c");
     for (const id of ["d", "e"]) {
@@ -336,7 +341,7 @@ describe("changes of several votes", () => {
   test("trap 25: are completed by the next leader if the joint configuration is committed already", () => {
     const group = expanding();
     const a = group.get("a");
-    // The stable configuration that follows is lost with the leader.
+    // Drop the final stable configuration, so that only the old leader has it.
     const joined = a.status.lastLog.index;
     group.loses = (message) =>
       message.type === "append-request" && message.entries.some(({ index }) => index > joined);
@@ -367,11 +372,11 @@ describe("changes of several votes", () => {
     expect(b.status).toMatchObject({ commit: 3, configuration: voters("b"), lastLog: at(2, 3) });
   });
 
-  test("that remove the leader let it lead until they are complete", () => {
+  test("let a removed leader keep leading until the final configuration is committed", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     a.raft.proposeMembership([remove("a"), remove("b")]);
-    // The stable configuration that follows is lost at first.
+    // For now, drop the appends that carry the final stable configuration.
     group.loses = (message) =>
       message.type === "append-request" && message.entries.some(({ index }) => index > 2);
     group.settle();
@@ -385,7 +390,7 @@ describe("changes of several votes", () => {
 });
 
 describe("a configuration", () => {
-  test("trap 27: is replaced by the previous one, with its votes and timers, if its entry is overwritten", () => {
+  test("trap 27: is rolled back, along with the replica's role and timers, if its entry is overwritten", () => {
     const b = new Replica("b", { configuration: voters("a", "b", "c") });
     const removal = {
       type: "configuration",
@@ -414,7 +419,7 @@ describe("a configuration", () => {
     expect(a.status).toMatchObject({ configuration: voters("a", "b", "c", "d"), lastLog: at(1, 3) });
   });
 
-  test("that the previous release stored is read, and its additional fields are ignored", () => {
+  test("stored by the previous release still loads, and its obsolete fields are ignored", () => {
     const configuration = {
       type: "joint",
       from: { voters: ["a", "b", "c"], learners: [] },
@@ -430,7 +435,7 @@ describe("a configuration", () => {
     expect(b.disk.durable.hardState).not.toHaveProperty("rounds");
   });
 
-  test("that is not committed disappears with a leader that does not have it, and a new change is possible", () => {
+  test("is discarded if it is uncommitted and missing from the next leader's log, which allows a new change", () => {
     const group = led("a", "b", "c");
     const a = group.get("a");
     group.isolate("a");
@@ -455,7 +460,7 @@ describe("a configuration", () => {
     expect(group.get("a").status).toMatchObject({ configuration: voters("a"), commit: 4 });
   });
 
-  test("without the candidate does not keep this replica from voting for it", () => {
+  test("that omits a candidate does not prevent the replica from voting for it", () => {
     const a = new Replica("a", { entries: log(1) });
     expect(only(a.step(vote(["stranger", "a", 2], at(1, 1))), "vote-response")).toMatchObject([
       { granted: true },

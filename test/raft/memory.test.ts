@@ -1,6 +1,4 @@
-/**
- * Memory that must not grow with the number of events, where no other test would notice it.
- */
+/** Checks that the Raft core releases obsolete state. No other test would notice these leaks. */
 import { expect, test } from "vitest";
 import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
 import { append, at } from "./harness/messages.ts";

@@ -1,4 +1,4 @@
-/** Options and calls that are refused. */
+/** Tests how the Raft core handles invalid options and calls. */
 import { expect, test } from "vitest";
 import { createRaft, type RaftOptions } from "../../src/raft/index.ts";
 import { Disk } from "./harness/disk.ts";
@@ -21,7 +21,7 @@ test.each([
   ["inFlightMessages", { limits: { ...LIMITS, inFlightMessages: 0 } }],
   ["now", { now: Number.NaN }],
   ["id", { id: "" }],
-] as const)("an option out of range is rejected by its name: %s", (name, changes) => {
+] as const)("an out-of-range option throws an error that mentions it: %s", (name, changes) => {
   expect(() => start(changes as Partial<RaftOptions<string>>)).toThrow(name);
 });
 

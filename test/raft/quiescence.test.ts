@@ -1,5 +1,6 @@
 /**
- * Quiescence: when a group stops its timers, that it sends nothing meanwhile, and that every event ends it.
+ * Tests quiescence: when an idle group stops its timers, that it then sends nothing, and which events wake
+ * it.
  */
 import { describe, expect, test } from "vitest";
 import { NO_FAULTS } from "./simulation/scenario.ts";
@@ -22,7 +23,7 @@ const HOUR = 3_600_000;
 const quiesceAfter = 120;
 const timing = { ...TIMING, quiesceAfter };
 
-/** `a` leads b and c, and all are quiescent. */
+/** Creates a quiescent group of a, b and c, with a as the leader. */
 function quiescentGroup(): Group {
   const group = new Group(voters("a", "b", "c"), { timing });
   group.elect("a").raft.propose("x");
@@ -36,7 +37,7 @@ function quiescentGroup(): Group {
   return group;
 }
 
-/** An hour passes, and nothing is due at any replica. */
+/** Advances the time by an hour, and asserts that no replica sends anything. */
 function passHour(group: Group): void {
   group.now += HOUR;
   for (const replica of group.replicas.values()) expect(replica.tick(group.now)).toEqual([]);
@@ -60,7 +61,7 @@ describe("a group", () => {
     expect(group.get("a").status.role).toBe("leader");
   });
 
-  test("does not quiesce earlier, and proposes it in a round of its own", () => {
+  test("waits for quiesceAfter, and then proposes quiescence in a new heartbeat round", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.pass(100);
@@ -84,7 +85,7 @@ describe("a group", () => {
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
   });
 
-  test("does not quiesce while the leader's host calls stayAwake, and does afterwards", () => {
+  test("quiesces only after the leader's host stops calling stayAwake", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     for (let count = 0; count < 10; count += 1) {
@@ -129,7 +130,7 @@ describe("a group", () => {
     expect(group.get("a").status.quiesced).toBe(true);
   });
 
-  test("stays awake while a reachable follower lacks entries", () => {
+  test("stays awake while a reachable follower is missing entries", () => {
     const a = new Replica("a", {}, { timing, checkQuorum: false });
     a.lead("b");
     a.step(matched(["b", "a", 1], 1));
@@ -140,7 +141,7 @@ describe("a group", () => {
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
   });
 
-  test("stays awake while a follower does not agree", () => {
+  test("stays awake until every follower agrees to quiesce", () => {
     const a = new Replica("a", {}, { timing });
     a.lead("b");
     a.step(matched(["b", "a", 1], 1), matched(["c", "a", 1], 1));
@@ -158,7 +159,7 @@ describe("a group", () => {
     expect(a.status.quiesced).toBe(true);
   });
 
-  test("stays awake while a read waits for its round", () => {
+  test("stays awake while a read is waiting for confirmation", () => {
     const a = new Replica("a", {}, { timing });
     a.lead("b");
     a.step(matched(["b", "a", 1], 1), matched(["c", "a", 1], 1));
@@ -171,7 +172,7 @@ describe("a group", () => {
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
   });
 
-  test("stays awake during a leadership transfer, so that the transfer ends in time", () => {
+  test("stays awake during a leadership transfer, so that the transfer can time out", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.loses = ({ type }) => type === "timeout-now";
@@ -185,7 +186,7 @@ describe("a group", () => {
     expect(a.leading.successor).toBeUndefined();
   });
 
-  test("stays awake without a majority", () => {
+  test("stays awake without a quorum", () => {
     const a = new Replica("a", {}, { timing, checkQuorum: false });
     a.lead("b");
     a.step(matched(["b", "a", 1], 1));
@@ -194,7 +195,7 @@ describe("a group", () => {
     expect(heartbeatsOf(a).some(({ quiesce }) => quiesce)).toBe(false);
   });
 
-  test("proposes again if the proposal or a response was lost", () => {
+  test("proposes quiescence again if a message was lost", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.loses = ({ type, to }) => type === "heartbeat" && to === "c";
@@ -206,7 +207,7 @@ describe("a group", () => {
     expect(a.status.quiesced).toBe(true);
   });
 
-  test("stays awake if a request arrives before all have agreed, and wakes those that had", () => {
+  test("stays awake if a request arrives while it is quiescing, and wakes the followers that already agreed", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.loses = ({ type, from }) => type === "heartbeat-response" && from === "c";
@@ -236,7 +237,7 @@ describe("a group", () => {
     expect(a.reads).toMatchObject([{ type: "granted", id: "r" }]);
   });
 
-  test("stays awake after a proposal whose append was lost, and a heartbeat wakes the follower that had agreed", () => {
+  test("wakes a quiescent follower with a heartbeat if the append for a new command is lost", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.loses = ({ type, from }) => type === "heartbeat-response" && from === "c";
@@ -253,7 +254,7 @@ describe("a group", () => {
 });
 
 describe("a follower", () => {
-  test("agrees only if it has the leader's whole log and all of it is committed", () => {
+  test("agrees to quiesce only if it has the leader's entire log and all of it is committed", () => {
     const b = new Replica("b", { entries: log(1, 1) });
     const proposal = { ...heartbeat(["a", "b", 1], { commit: 1, round: 4 }), quiesce: true };
     expect(b.step(proposal)).toMatchObject([{ round: 4, quiesced: false }]);
@@ -263,9 +264,9 @@ describe("a follower", () => {
     expect(b.raft.wakeAt).toBeUndefined();
   });
 
-  test("ignores a proposal that was overtaken by a later message", () => {
+  test("ignores a quiesce request that a newer message has overtaken", () => {
     const b = new Replica("b", { entries: log(1, 1) });
-    // Both proposals are late: the leader has sent other messages since.
+    // This heartbeat is newer than both of the quiesce requests below.
     b.step(heartbeat(["a", "b", 1], { commit: 2, round: 5 }));
     for (const late of [
       { commit: 1, round: 5 },
@@ -277,7 +278,7 @@ describe("a follower", () => {
     }
   });
 
-  test("agrees only with its leader", () => {
+  test("accepts a quiesce request only from its own leader", () => {
     const b = new Replica("b");
     b.step(heartbeat(["a", "b", 2]));
     b.step({ ...heartbeat(["c", "b", 2], { round: 1 }), quiesce: true });
@@ -286,13 +287,13 @@ describe("a follower", () => {
   });
 });
 
-describe("quiescence ends", () => {
+describe("waking from quiescence", () => {
   test.each([
     ["a proposal", (a: Replica) => a.raft.propose("y")],
     ["a read", (a: Replica) => a.raft.readIndex("r")],
     ["a change of membership", (a: Replica) => a.raft.proposeMembership([{ type: "remove", replica: "c" }])],
     ["a transfer", (a: Replica) => a.raft.transferLeadership("b")],
-  ] as const)("for a leader with %s, which is served after any time", (_, ask) => {
+  ] as const)("a leader wakes up and serves %s, even after an hour", (_, ask) => {
     const group = quiescentGroup();
     passHour(group);
     const a = group.get("a");
@@ -307,7 +308,7 @@ describe("quiescence ends", () => {
     }
   });
 
-  test("and begins again after the next quiesceAfter without requests", () => {
+  test("the group quiesces again after another quiesceAfter without requests", () => {
     const group = quiescentGroup();
     passHour(group);
     group.get("a").raft.propose("y");
@@ -318,7 +319,7 @@ describe("quiescence ends", () => {
     }
   });
 
-  test("for the whole group when the leader's host calls stayAwake", () => {
+  test("the whole group wakes when the leader's host calls stayAwake", () => {
     const group = quiescentGroup();
     passHour(group);
     const a = group.get("a");
@@ -328,7 +329,7 @@ describe("quiescence ends", () => {
     expect(a.status).toMatchObject({ role: "leader", term: 1 });
   });
 
-  test("for a follower with a refused request: its election timer runs again", () => {
+  test("a follower that rejects a request wakes and restarts its election timer", () => {
     const group = quiescentGroup();
     passHour(group);
     const b = group.get("b");
@@ -337,10 +338,10 @@ describe("quiescence ends", () => {
     expect(b.raft.wakeAt).toBeGreaterThanOrEqual(group.now + electionTimeout[0]);
   });
 
-  test("trap 15: for voters with a pre-vote request, which they grant because leader stickiness has ended", () => {
+  test("trap 15: a pre-vote request wakes the voters, which grant it because leader stickiness has expired", () => {
     const group = quiescentGroup();
     passHour(group);
-    // The leader has crashed. The host of b has noticed it and calls campaign.
+    // The leader crashes. b's host notices, and calls `campaign`.
     group.isolate("a");
     const b = group.get("b");
     b.raft.campaign();
@@ -349,7 +350,7 @@ describe("quiescence ends", () => {
     expect(group.get("c").status).toMatchObject({ quiesced: false, leader: "b", term: 2 });
   });
 
-  test("for a leader with a pre-vote request: it refuses and sends heartbeats", () => {
+  test("a pre-vote request wakes the leader, which rejects it and sends heartbeats", () => {
     const group = quiescentGroup();
     passHour(group);
     const a = group.get("a");
@@ -362,14 +363,14 @@ describe("quiescence ends", () => {
     expect(a.raft.wakeAt).toBe(group.now + heartbeatInterval);
   });
 
-  test("for a leader with a newer term, and it steps down", () => {
+  test("a leader that sees a newer term wakes and steps down", () => {
     const a = quiescentGroup().get("a");
     a.step(voteAnswer(["c", "a", 9], false));
     expect(a.status).toMatchObject({ role: "follower", term: 9, quiesced: false });
     expect(a.raft.wakeAt).toBeDefined();
   });
 
-  test("for a follower with an append, and its election timer runs again", () => {
+  test("an append wakes a follower and restarts its election timer", () => {
     const group = quiescentGroup();
     const b = group.get("b");
     b.step(append(["a", "b", 1], at(1, 2), [command(1, 3)], { round: 2 }));
@@ -377,7 +378,7 @@ describe("quiescence ends", () => {
     expect(b.raft.wakeAt).toBeDefined();
   });
 
-  test("for the group when a follower that was unreachable campaigns", () => {
+  test("the group wakes when a previously unreachable follower campaigns", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     const a = group.elect("a");
     group.isolate("c");
@@ -396,13 +397,13 @@ describe("quiescence ends", () => {
     expect(a.status).toMatchObject({ role: "leader", term: 1 });
   });
 
-  test("not for a leader whose host calls campaign, which has no effect", () => {
+  test("calling campaign on the leader does not wake it", () => {
     const a = quiescentGroup().get("a");
     a.raft.campaign();
     expect(a.status).toMatchObject({ role: "leader", quiesced: true });
   });
 
-  test("not with an earlier message that arrives late or twice", () => {
+  test("a delayed or duplicated message does not wake any replica", () => {
     const group = new Group(voters("a", "b", "c"), { timing });
     group.elect("a").raft.propose("x");
     group.settle();
@@ -434,14 +435,14 @@ describe("a replica that starts quiescent", () => {
     expect(b.raft.wakeAt).toBeGreaterThanOrEqual(HOUR + electionTimeout[0]);
   });
 
-  test("wakes with the first message of a leader, with any round", () => {
+  test("wakes on the first message from a leader, regardless of its round", () => {
     const b = new Replica("b", { entries: log(1) }, start);
     b.step(heartbeat(["a", "b", 1]));
     expect(b.status).toMatchObject({ quiesced: false, leader: "a" });
     expect(b.raft.wakeAt).toBeDefined();
   });
 
-  test("campaigns as soon as it wakes if it was the leader, at first without pre-votes", () => {
+  test("campaigns as soon as it wakes if it was the leader, skipping the pre-vote the first time", () => {
     const hardState = { term: 3, vote: "a", commit: 1, leader: "a" };
     const a = new Replica("a", { entries: log(3), hardState }, start);
     a.raft.tick(HOUR);
@@ -451,7 +452,7 @@ describe("a replica that starts quiescent", () => {
       { type: "vote-request", term: 4 },
       { type: "vote-request", term: 4 },
     ]);
-    // If others lead by now, it must not begin term after term.
+    // Retries use pre-votes, so that the replica doesn't keep raising the term if there is a new leader.
     expect(a.wake()).toMatchObject([
       { type: "pre-vote-request", term: 5 },
       { type: "pre-vote-request", term: 5 },
@@ -484,7 +485,7 @@ describe("a replica that starts quiescent", () => {
   });
 });
 
-/** Longest delay of a message. */
+/** The maximum time that a message can be delayed. */
 const LATE_MS = 4_000;
 
 test("after random faults a group quiesces, and wakes with the next request", () => {
@@ -507,7 +508,7 @@ test("after random faults a group quiesces, and wakes with the next request", ()
     network.heal();
     const isQuiescent = () => group.statuses.every((status) => status?.quiesced === true);
     group.expectWithin(20_000, "all replicas quiesce", isQuiescent);
-    // Late repetitions are answered, and may wake a replica once more.
+    // Replicas respond to delayed duplicates, which may wake one again, so wait until the traffic stops.
     let sent = -1;
     for (let rounds = 0; figures.sent > sent; rounds += 1) {
       expect(rounds, `seed ${seed}`).toBeLessThan(10);

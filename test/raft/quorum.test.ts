@@ -1,4 +1,4 @@
-/** Majorities of one membership, and of both memberships of a joint configuration. */
+/** Tests quorum calculations for stable and joint configurations. */
 import { describe, expect, test } from "vitest";
 import type { Configuration } from "../../src/raft/index.ts";
 import { isQuorum, isVoter, majorityOf, quorumReached, replicasOf, votersOf } from "../../src/raft/quorum.ts";
@@ -35,7 +35,7 @@ describe("a majority", () => {
     expect(quorumReached(voters(...ids), value)).toBe(size - needed + 1);
   });
 
-  test("of two memberships at once is a majority of each", () => {
+  test("in a joint configuration requires a majority of both the old and the new voters", () => {
     expect(elected(joint, "a", "b")).toBe(false);
     expect(elected(joint, "a", "b", "d")).toBe(false);
     expect(elected(joint, "a", "b", "d", "e")).toBe(true);
@@ -51,21 +51,21 @@ describe("a majority", () => {
     expect(isVoter(undefined, "a")).toBe(false);
   });
 
-  test("voters and replicas are listed once, also if they are in two memberships", () => {
+  test("votersOf and replicasOf list a replica once, even if it is in both halves of a joint configuration", () => {
     expect(votersOf(joint)).toEqual(["a", "b", "c", "d", "e"]);
     expect(replicasOf(joint)).toEqual(["a", "b", "c", "d", "e", "l"]);
   });
 });
 
 describe("a group of one", () => {
-  test("trap 46: it needs and has a majority of one", () => {
+  test("trap 46: forms a quorum on its own", () => {
     expect(majorityOf(1)).toBe(1);
     expect(elected(voters("a"), "a")).toBe(true);
     expect(elected(voters("a"))).toBe(false);
     expect(reached(voters("a"), { a: 7 })).toBe(7);
   });
 
-  test("trap 46: it elects itself once its vote is durable, and commits entries once they are", () => {
+  test("trap 46: elects itself and commits entries only once the writes are durable", () => {
     const alone = new Replica("a", { configuration: voters("a") });
     alone.raft.tick(0);
     const campaign = alone.raft.takeReady();

@@ -1,4 +1,4 @@
-/** Linearizable reads: what confirms them, what does not, and which messages they need. */
+/** Tests linearizable reads: which responses confirm a read, and which messages the leader sends for one. */
 import { describe, expect, test } from "vitest";
 import { append, at, heartbeatAnswer, matched, only, voteAnswer } from "./harness/messages.ts";
 import { log, Replica, TIMING, voters } from "./harness/replica.ts";
@@ -27,7 +27,7 @@ describe("a read", () => {
     expect(a.reads).toHaveLength(1);
   });
 
-  test("shares its round with reads of the same event", () => {
+  test("shares one confirmation round with other reads in the same event", () => {
     const a = establishedLeader();
     for (const id of ["r1", "r2", "r3"]) a.raft.readIndex(id);
     expect(a.pump()).toHaveLength(2);
@@ -35,7 +35,7 @@ describe("a read", () => {
     expect(a.reads.map(({ id }) => id)).toEqual(["r1", "r2", "r3"]);
   });
 
-  test("waits for the next round if one is open, and shares it with all that wait", () => {
+  test("that arrives during a round waits for the next one, which all waiting reads share", () => {
     const a = establishedLeader();
     a.read("r1");
     expect(a.read("r2")).toEqual([]);
@@ -49,7 +49,7 @@ describe("a read", () => {
     expect(a.reads.map(({ id }) => id)).toEqual(["r1", "r2", "r3"]);
   });
 
-  test("uses an append that is due anyway", () => {
+  test("piggybacks on an append that is about to be sent", () => {
     const a = establishedLeader();
     a.raft.propose("x");
     a.raft.readIndex("r");
@@ -69,7 +69,7 @@ describe("a read", () => {
     expect(a.reads).toMatchObject([{ type: "granted", id: "r" }]);
   });
 
-  test("needs no round if the replica that asks for it makes a majority with the leader, and was in its term", () => {
+  test("skips the round if the requester is in the leader's term and forms a quorum with the leader", () => {
     const a = establishedLeader();
     expect(a.read("r", { replica: "c", term: 1, commit: 1 })).toEqual([]);
     expect(a.reads).toEqual([{ type: "granted", id: "r", index: 1 }]);
@@ -80,7 +80,7 @@ describe("a read", () => {
     expect(a.reads).toHaveLength(1);
   });
 
-  test("needs a round in a group of five, and before the leader's term has a committed entry", () => {
+  test("from a follower still needs a round in a group of five, or before the leader commits in its term", () => {
     const five = new Replica("a", { configuration: voters("a", "b", "c", "d", "e") }, { preVote: false });
     five.raft.campaign();
     five.pump();
@@ -96,7 +96,7 @@ describe("a read", () => {
     expect(a.reads).toEqual([]);
   });
 
-  test("at a follower does not wait for the time limit of a commit notice", () => {
+  test("from a follower makes the leader send the commit index without waiting for commitNoticeAfter", () => {
     const a = establishedLeader({ timing: { ...TIMING, commitNoticeAfter: 20 } });
     a.propose("x");
     a.step(matched(["b", "a", 1], 2), matched(["c", "a", 1], 2));
@@ -106,7 +106,7 @@ describe("a read", () => {
     expect(a.reads).toEqual([{ type: "granted", id: "r", index: 2 }]);
   });
 
-  test("tells a follower the commit index again if it does not know it, for example after a restart", () => {
+  test("makes the leader resend the commit index to a follower that lost it, such as in a restart", () => {
     const a = establishedLeader({ timing: { ...TIMING, commitNoticeAfter: 20 } });
     a.propose("x");
     a.step(matched(["b", "a", 1], 2), matched(["c", "a", 1], 2));
@@ -136,7 +136,7 @@ describe("a read", () => {
     isolated.step(...late);
     expect(isolated.reads).toHaveLength(1);
 
-    // Another leader is elected and commits an entry, which this one does not know. The client reads again.
+    // Without this leader's knowledge, another is elected and commits an entry. Then the client reads again.
     const other = new Replica("c");
     other.step(append(["a", "c", 1], at(0, 0), [{ type: "barrier", ...at(1, 1), time: 0 }]));
     other.tick(TIMING.electionTimeout[1]);
@@ -159,7 +159,7 @@ describe("a read", () => {
     expect(a.reads).toEqual([]);
   });
 
-  test("is aborted when its leader steps down, and names the new leader if it is known", () => {
+  test("is aborted when the leader steps down, with a hint about the new leader", () => {
     const a = establishedLeader();
     a.read("open");
     a.read("waiting");

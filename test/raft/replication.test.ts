@@ -1,6 +1,6 @@
 /**
- * Replication: log matching, finding the last matching entry, appends in flight, the commit rule, and which
- * messages are sent when.
+ * Tests replication: log matching, conflict resolution, flow control, the commit rule, and when the leader
+ * sends each message.
  */
 import { describe, expect, test } from "vitest";
 import type { AppendRequest, Message } from "../../src/raft/index.ts";
@@ -19,7 +19,7 @@ import { command, LIMITS, log, Replica, TIMING, voters } from "./harness/replica
 
 const { heartbeatInterval } = TIMING;
 
-/** Appends to one follower. */
+/** Returns the append requests addressed to follower `id`. */
 function appendsTo(id: string, sent: readonly Message<string>[]): AppendRequest<string>[] {
   return only(sent, "append-request").filter(({ to }) => to === id);
 }
@@ -39,7 +39,7 @@ function establishedLeader(overrides = {}): Replica {
 describe("a follower", () => {
   test("trap 06: deletes conflicting entries and keeps matching ones", () => {
     const a = new Replica("a", { entries: log(1, 1, 1, 1) });
-    // Late and repeated requests of the same leader: shorter, empty, in the middle.
+    // Delayed or duplicate appends from the same leader cover only part of the log, and must not truncate it.
     a.step(append(["b", "a", 1], at(1, 1), log(1, 1).slice(1)));
     a.step(append(["b", "a", 1], at(1, 2)));
     a.step(append(["b", "a", 1], at(0, 0), log(1)));
@@ -50,7 +50,7 @@ describe("a follower", () => {
     expect(a.batches.at(-1)?.persist?.entries).toEqual([command(2, 3)]);
   });
 
-  test("trap 07: commits only entries that the accepted append has compared", () => {
+  test("trap 07: commits only entries that an append has shown to match the leader's log", () => {
     const a = new Replica("a", { entries: log(1, 1, 1, 1) });
     a.step(append(["b", "a", 2], at(1, 1), [], { commit: 4 }));
     expect(a.status.commit).toBe(1);
@@ -59,7 +59,7 @@ describe("a follower", () => {
     expect(a.committed).toEqual(log(1, 1));
   });
 
-  test("trap 08: acknowledges only entries that were compared", () => {
+  test("trap 08: acknowledges only entries that an append has shown to match", () => {
     const a = new Replica("a", { entries: log(1, 1, 1, 1) });
     expect(outcomes(a.step(append(["b", "a", 2], at(1, 2))))).toEqual([{ type: "matched", through: 2 }]);
     const sent = a.step(append(["b", "a", 2], at(1, 2), [command(1, 3)]));
@@ -79,13 +79,16 @@ describe("a follower", () => {
     ["its tail is of a newer term", log(1, 1, 3, 3), at(2, 4), at(1, 2)],
     ["its tail is of an older term", log(1, 1, 1, 2), at(3, 4), at(2, 4)],
     ["nothing agrees", log(2, 2), at(1, 2), at(0, 0)],
-  ] as const)("says where the logs may still match when %s", (_, entries, previous, hint) => {
-    const a = new Replica("a", { entries });
-    expect(outcomes(a.step(append(["b", "a", 4], previous)))).toEqual([
-      { type: "conflict", at: previous.index, hint },
-    ]);
-    expect(a.disk.entries).toEqual(entries);
-  });
+  ] as const)(
+    "returns a conflict hint with the last possible match when %s",
+    (_, entries, previous, hint) => {
+      const a = new Replica("a", { entries });
+      expect(outcomes(a.step(append(["b", "a", 4], previous)))).toEqual([
+        { type: "conflict", at: previous.index, hint },
+      ]);
+      expect(a.disk.entries).toEqual(entries);
+    },
+  );
 
   test("keeps the new part of an append that begins before its commit index", () => {
     const a = new Replica("a", { entries: log(1, 1, 1) });
@@ -97,7 +100,7 @@ describe("a follower", () => {
     ]);
   });
 
-  test("ignores requests that contradict committed entries or cannot be part of a log", () => {
+  test("ignores appends that contradict committed entries or are malformed", () => {
     const a = new Replica("a", { entries: log(1, 1) });
     a.step(heartbeat(["b", "a", 1], { commit: 2 }));
     expect(a.step(append(["b", "a", 2], at(2, 2)))).toEqual([]);
@@ -107,7 +110,7 @@ describe("a follower", () => {
     expect(a.disk.entries).toEqual(log(1, 1));
   });
 
-  test("trap 27: returns to the previous configuration when the entry of the current one is overwritten", () => {
+  test("trap 27: reverts to the previous configuration when a configuration entry is overwritten", () => {
     const a = new Replica("a");
     const added = {
       type: "configuration",
@@ -136,7 +139,7 @@ describe("a leader", () => {
     expect(a.status.commit).toBe(3);
   });
 
-  test("trap 09: sends no follower a commit index beyond the entries that it is known to have", () => {
+  test("trap 09: caps the commit index in a heartbeat at the follower's match index", () => {
     const a = establishedLeader();
     a.propose("x", "y");
     const sent = a.step(matched(["b", "a", 1], 3));
@@ -148,7 +151,7 @@ describe("a leader", () => {
     ]);
   });
 
-  test("sends one append per follower and writes once for all commands of one event", () => {
+  test("batches the commands of one event into one write and one append per follower", () => {
     const a = establishedLeader();
     const before = a.batches.length;
     expect(a.raft.propose("x", "y", "z")).toEqual({ type: "appended", position: at(1, 4) });
@@ -176,17 +179,17 @@ describe("a leader", () => {
   test("sends a new commit index with the next append, or in a heartbeat if there is none", () => {
     const a = establishedLeader();
     a.propose("x");
-    // Another proposal before the batch is taken: its append carries the commit index.
+    // If another proposal arrives before the batch is taken, its append carries the commit index.
     a.raft.step(matched(["b", "a", 1], 2));
     a.raft.propose("y");
     const carried = a.pump();
     expect(carried.map(({ type }) => type)).toEqual(["append-request", "append-request"]);
     expect(carried).toMatchObject([{ commit: 2 }, { commit: 2 }]);
-    // Nothing is sent while more entries are in flight: the commit index follows after the last one.
+    // While more entries are in flight, the leader holds the commit index until the last one is acknowledged.
     a.propose("z");
     expect(a.step(matched(["b", "a", 1], 3))).toEqual([]);
     expect(a.status.commit).toBe(3);
-    // Nothing else to send: one heartbeat to each follower that has the entry.
+    // With nothing else to send, the leader sends one heartbeat to each follower that has the entry.
     const alone = a.step(matched(["b", "a", 1], 4));
     expect(only(alone, "heartbeat")).toMatchObject([{ to: "b", commit: 4 }]);
     expect(alone).toHaveLength(1);
@@ -194,7 +197,7 @@ describe("a leader", () => {
     expect(a.step(matched(["c", "a", 1], 4))).toMatchObject([{ type: "heartbeat", to: "c", commit: 4 }]);
   });
 
-  test("waits for an append that can carry a new commit index for at most commitNoticeAfter", () => {
+  test("waits at most commitNoticeAfter for an append to piggyback a new commit index on", () => {
     const a = establishedLeader({ timing: { ...TIMING, commitNoticeAfter: 10 } });
     a.tick(10);
     a.tick(20);
@@ -204,7 +207,7 @@ describe("a leader", () => {
     expect(a.raft.wakeAt).toBe(30);
     a.tick(25);
     expect(only(a.propose("y"), "append-request")).toMatchObject([{ commit: 2 }, { commit: 2 }]);
-    // The commit index was sent; the next one has a new time limit.
+    // The append carried the commit index, so the next commit starts a new timer.
     expect(a.raft.wakeAt).toBe(25 + heartbeatInterval);
     expect(a.tick(30)).toEqual([]);
     expect(a.step(matched(["b", "a", 1], 3))).toEqual([]);
@@ -227,7 +230,7 @@ describe("a leader", () => {
       return a;
     };
 
-    test("gets new entries later and together, with the commit index, while the others suffice for a majority", () => {
+    test("receives new entries and the commit index in one delayed append while the others form a quorum", () => {
       const a = lagging();
       expect(a.propose("x")).toMatchObject([{ type: "append-request", to: "b" }]);
       expect(a.raft.wakeAt).toBe(30);
@@ -243,14 +246,14 @@ describe("a leader", () => {
       expect(a.wake()).toMatchObject([{ type: "heartbeat", to: "b", commit: 3 }]);
     });
 
-    test("gets them at once when another follower is late", () => {
+    test("receives new entries immediately when another follower is slow to respond", () => {
       const a = lagging();
       a.propose("x");
       expect(appendsTo("c", a.tick(30)).map(indexesOf)).toEqual([[2]]);
       expect(appendsTo("c", a.propose("y")).map(indexesOf)).toEqual([[3]]);
     });
 
-    test("gets them at once when a read waits for it, or when it is to lead", () => {
+    test("receives new entries immediately when a read needs it, or when leadership is being transferred to it", () => {
       const a = lagging();
       a.propose("x");
       expect(appendsTo("c", a.read("r")).map(indexesOf)).toEqual([[2]]);
@@ -271,7 +274,7 @@ describe("a leader", () => {
     expect(persist).toMatchObject({ entries: [], hardState: { commit: 2 }, mustSync: false });
   });
 
-  test("sends heartbeats only to followers without other messages, and wakes exactly then", () => {
+  test("wakes to send a heartbeat exactly one interval after its last message to a follower", () => {
     const a = establishedLeader();
     expect(a.raft.wakeAt).toBe(heartbeatInterval);
     a.tick(30);
@@ -285,7 +288,7 @@ describe("a leader", () => {
     expect(a.raft.wakeAt).toBe(30 + 2 * heartbeatInterval);
   });
 
-  test("gives entries the time of its clock, but never an earlier one than that of the previous entry", () => {
+  test("timestamps entries with its clock, but never earlier than the previous entry", () => {
     const a = new Replica("a", { entries: [{ ...command(1, 1), time: 500 }] }, { now: 100 });
     a.lead("b");
     a.propose("x");
@@ -307,7 +310,7 @@ describe("a leader", () => {
     expect([a.raft.entryTime, a.status.role]).toEqual([90_000, "leader"]);
   });
 
-  test("counts its own disk like any other and does not wait for it", () => {
+  test("commits without waiting for its own disk if the followers form a quorum", () => {
     const a = establishedLeader();
     a.raft.propose("x");
     const ready = a.raft.takeReady();
@@ -318,7 +321,7 @@ describe("a leader", () => {
     expect(a.status.commit).toBe(2);
   });
 
-  test("refuses a command that is too large together with all commands of the same proposal", () => {
+  test("rejects the entire proposal if one of its commands is too large", () => {
     const a = establishedLeader();
     const large = "x".repeat(LIMITS.entryBytes + 1);
     expect(a.raft.propose("fits", large)).toEqual({ type: "refused", refusal: { type: "too-large" } });
@@ -327,7 +330,7 @@ describe("a leader", () => {
     expect(new Replica("b").raft.propose("x")).toEqual({ type: "refused", refusal: { type: "not-leader" } });
   });
 
-  test("trap 41: refuses proposals beyond the limit for uncommitted bytes", () => {
+  test("trap 41: rejects proposals that would exceed the uncommittedBytes limit", () => {
     const a = establishedLeader({ limits: { ...LIMITS, uncommittedBytes: 100 } });
     expect(a.raft.propose("x".repeat(150))).toMatchObject({ type: "appended" });
     expect(a.raft.propose("y")).toEqual({ type: "refused", refusal: { type: "overloaded" } });
@@ -338,7 +341,7 @@ describe("a leader", () => {
     expect(a.raft.propose("x".repeat(40))).toMatchObject({ type: "appended" });
   });
 
-  test("trap 29: continues with appends if a follower's log ends where its own was cut", () => {
+  test("trap 29: sends appends instead of a snapshot if a follower's log ends exactly at the compaction point", () => {
     const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 3 } });
     a.disk.cutThrough(2);
     a.restart();
@@ -354,7 +357,7 @@ describe("a leader", () => {
   });
 });
 
-describe("the stream to a follower", () => {
+describe("replication to a follower", () => {
   test("is split into messages of messageBytes, each with at least one entry", () => {
     const a = establishedLeader({ limits: { ...LIMITS, messageBytes: 10, inFlightMessages: 10 } });
     const sent = a.propose("12345", "12345", "123", "x".repeat(50), "1");
@@ -362,7 +365,7 @@ describe("the stream to a follower", () => {
     expect(appendsTo("b", sent).map(({ previous }) => previous.index)).toEqual([1, 3, 4, 5]);
   });
 
-  test("stops at the in-flight limits and goes on with each acknowledgement", () => {
+  test("pauses at the in-flight limits, and resumes with each acknowledgment", () => {
     const a = establishedLeader({ limits: { ...LIMITS, inFlightMessages: 2 } });
     expect(appendsTo("b", a.propose("2"))).toHaveLength(1);
     expect(appendsTo("b", a.propose("3"))).toHaveLength(1);
@@ -383,7 +386,7 @@ describe("the stream to a follower", () => {
     expect(appendsTo("b", narrow.propose("9"))).toEqual([]);
   });
 
-  test("trap 34: is not disturbed by repeated and reordered responses", () => {
+  test("trap 34: is unaffected by duplicate and reordered responses", () => {
     const a = establishedLeader();
     a.propose("2");
     a.propose("3");
@@ -404,7 +407,7 @@ describe("the stream to a follower", () => {
     expect(a.status.commit).toBe(3);
   });
 
-  test("trap 35: is not changed by responses of an earlier term", () => {
+  test("trap 35: is unaffected by responses from an earlier term", () => {
     const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 0 } });
     a.lead("b");
     a.step(matched(["b", "a", 1], 4), matched(["c", "a", 1], 4), heartbeatAnswer(["c", "a", 1], 1));
@@ -412,13 +415,13 @@ describe("the stream to a follower", () => {
     expect(a.leading.progress.get("b")).toMatchObject({ matched: 0 });
   });
 
-  test("trap 35: continues after a time in which all responses were lost", () => {
+  test("trap 35: resumes after a period in which all responses were lost", () => {
     const options = { preVote: true, checkQuorum: false, startQuiesced: false };
     const group = new ScriptedSimulation(37, { timing: TIMING, options });
     group.pass(100);
     const { leader } = group;
     group.network.muted = "responses";
-    // These are more appends than may be in flight.
+    // Write enough to overflow the in-flight window.
     const writes = group.environment.knobs.limits.inFlightMessages + 6;
     for (let count = 0; count < writes; count += 1) group.write(leader);
     group.pass(1_000);
@@ -429,10 +432,11 @@ describe("the stream to a follower", () => {
     expect(group.leader.id).toBe(leader.id);
   });
 
-  test("trap 39: continues with a heartbeat response if all appends of a full window were lost", () => {
+  test("trap 39: resumes on a heartbeat response if a full window of appends was lost", () => {
     const a = establishedLeader({ limits: { ...LIMITS, inFlightMessages: 2 } });
     for (const lost of ["2", "3", "4"]) a.propose(lost);
-    // A response to a heartbeat that was sent together with the appends does not show that they are lost.
+    // This heartbeat may have been sent along with the appends, so its response doesn't prove that they were
+    // lost.
     expect(a.step(heartbeatAnswer(["b", "a", 1]))).toEqual([]);
     expect(only(a.tick(heartbeatInterval), "heartbeat")).toHaveLength(2);
     const [question] = appendsTo("b", a.step(heartbeatAnswer(["b", "a", 1])));
@@ -443,7 +447,7 @@ describe("the stream to a follower", () => {
     expect(a.leading.progress.get("b")).toMatchObject({ type: "replicate", matched: 4 });
   });
 
-  test("trap 39: repeats a lost probe once per heartbeat response, not in a loop", () => {
+  test("trap 39: retries a lost probe at most once per heartbeat", () => {
     const a = new Replica("a", { entries: log(1) });
     a.lead("b");
     expect(a.step(heartbeatAnswer(["c", "a", 2]))).toEqual([]);
@@ -452,7 +456,7 @@ describe("the stream to a follower", () => {
     expect(a.step(heartbeatAnswer(["c", "a", 2]))).toEqual([]);
   });
 
-  test("becomes a probe when a message could not be delivered, once and not in a loop", () => {
+  test("falls back to a single probe when the follower is reported unreachable", () => {
     const a = establishedLeader();
     a.propose("2");
     a.propose("3");
@@ -487,7 +491,7 @@ describe("the stream to a follower", () => {
   });
 
   test("trap 40: needs at most one round trip per term to find the last matching entry", () => {
-    // Figure 7 (f) with long logs: terms that the leader does not have, then terms that the follower does not have.
+    // This is figure 7 (f) of the Raft paper with long logs. Each log has three terms that the other doesn't.
     const tail = (term: number) => Array.from({ length: 200 }, () => term);
     const leader = new Replica("a", {
       entries: log(1, ...tail(4), ...tail(5), ...tail(6)),

@@ -1,6 +1,6 @@
 /**
- * Scenarios that explain the core: scripts together with their output. If a change of the core changes the
- * output, update them with `npm test -- test/raft/scenarios.test.ts -u` and review the difference.
+ * Runs the scenario scripts that illustrate the Raft core, and compares their output with what each script
+ * records. If you change the output, run `npm test -- test/raft/scenarios.test.ts -u` and review the diff.
  */
 
 import { readdirSync, readFileSync } from "node:fs";
@@ -11,7 +11,7 @@ import { run } from "./scenarios/script.ts";
 const FOLDER = new URL("scenarios/", import.meta.url);
 const NAMES = readdirSync(FOLDER).filter((name) => name.endsWith(".txt"));
 
-test.for(NAMES)("%s prints what is recorded in it", async (name) => {
+test.for(NAMES)("%s matches its recorded output", async (name) => {
   const file = fileURLToPath(new URL(name, FOLDER));
   await expect(run(readFileSync(file, "utf8"), name)).toMatchFileSnapshot(file);
 });

@@ -1,6 +1,7 @@
 /**
- * Snapshots: their descriptors, when one is offered, how a follower installs it, and that replication goes on
- * however a transfer ends. Images and their transfer belong to the host and are not tested here.
+ * Tests snapshot descriptors, when a leader offers a snapshot, how a follower installs it, and that
+ * replication resumes whether or not the transfer succeeds. Storing and transferring the data is the host's
+ * job, and isn't tested here.
  */
 import { describe, expect, test } from "vitest";
 import { createRaft, type Message } from "../../src/raft/index.ts";
@@ -27,7 +28,10 @@ function toC(sent: readonly Message<string>[]): Message<string>[] {
   return sent.filter(({ to, type }) => to === "c" && type !== "heartbeat");
 }
 
-/** Leads term 2 with a log of four entries, of which the first two are deleted. b and c are probed. */
+/**
+ * Creates a leader of term 2 that has compacted the first two of its four entries. b has caught up, and c is
+ * still being probed.
+ */
 function leaderOfCutLog(overrides = {}): Replica {
   const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 3 } }, overrides);
   a.disk.cutThrough(2);
@@ -37,7 +41,7 @@ function leaderOfCutLog(overrides = {}): Replica {
   return a;
 }
 
-/** The same after c has responded that its log is empty, and was offered the snapshot. */
+/** Like `leaderOfCutLog`, but c has reported an empty log and has been offered the snapshot. */
 function leaderThatOffered(overrides = {}): Replica {
   const a = leaderOfCutLog(overrides);
   const sent = toC(a.step(conflict(["c", "a", 2], 3, at(0, 0))));
@@ -49,13 +53,13 @@ function leaderThatOffered(overrides = {}): Replica {
 }
 
 describe("a snapshot descriptor", () => {
-  test("trap 28: has the configuration in force at its last entry, not the current one", () => {
+  test("trap 28: records the configuration as of its last entry, not the current one", () => {
     const group = new Group(voters("a", "b", "c"));
     const a = group.elect("a");
     group.join("d");
     a.raft.propose("x");
     group.settle();
-    // The image is taken at index 2 while the membership changes.
+    // The membership changes after index 2, where the snapshot will be taken.
     a.raft.proposeMembership([{ type: "add-learner", replica: "d" }]);
     group.settle();
     a.raft.proposeMembership([{ type: "promote", replica: "d" }]);
@@ -69,7 +73,7 @@ describe("a snapshot descriptor", () => {
     expect(a.raft.describeSnapshot(3, "image").configuration).toMatchObject({ learners: ["d"] });
     expect(a.raft.describeSnapshot(4, "image").configuration).toEqual(voters("a", "b", "c", "d"));
 
-    // Also after a restart from an image that is older than the current configuration.
+    // The same holds after restarting from a snapshot that predates the current configuration.
     a.snapshot(2, 2);
     a.restart();
     a.pump();
@@ -77,7 +81,7 @@ describe("a snapshot descriptor", () => {
     expect(a.raft.describeSnapshot(3, "image").configuration).toMatchObject({ learners: ["d"] });
   });
 
-  test("has the time of its last entry, also if that entry was deleted", () => {
+  test("records the timestamp of its last entry, even after that entry is compacted", () => {
     const entries = [
       { ...command(1, 1), time: 70 },
       { ...command(1, 2), time: 90 },
@@ -89,7 +93,7 @@ describe("a snapshot descriptor", () => {
     expect(a.raft.describeSnapshot(2, "next").last.time).toBe(90);
   });
 
-  test("cannot be made for an index at which there is no image", () => {
+  test("is rejected for an index that is not applied yet or precedes the latest snapshot", () => {
     const a = new Replica("a", { entries: log(1, 1, 1), hardState: { term: 1, commit: 2 } });
     a.pump();
     expect(() => a.raft.describeSnapshot(3, "image")).toThrow(/at 3.*up to 2/);
@@ -99,7 +103,7 @@ describe("a snapshot descriptor", () => {
     expect(() => a.raft.snapshotTaken({ ...label, last: { ...at(1, 3), time: 0 } })).toThrow(/at 3/);
     a.step(heartbeat(["b", "a", 1], { commit: 3 }));
     expect(() => a.raft.snapshotTaken({ ...label, last: { ...at(2, 3), time: 0 } })).toThrow(/of term 2/);
-    // An older one has no effect.
+    // Reporting an older snapshot has no effect.
     a.raft.snapshotTaken({ ...label, last: { ...at(1, 1), time: 0 } });
     expect(() => a.raft.describeSnapshot(1, "image")).toThrow(/newest is at 2/);
   });
@@ -117,7 +121,7 @@ describe("a leader", () => {
     expect(a.leading.progress.get("c")).toMatchObject({ type: "snapshot" });
   });
 
-  test("continues with appends once the follower has installed it", () => {
+  test("resumes appends once the follower has installed the snapshot", () => {
     const a = leaderThatOffered();
     const c = new Replica("c");
     const sent = c.step(offer(["a", "c", 2], at(1, 2)));
@@ -128,14 +132,14 @@ describe("a leader", () => {
     expect(c.disk.lastIndex).toBe(4);
   });
 
-  test("continues with appends if the follower turns out to have enough entries without it", () => {
+  test("resumes appends if the follower turns out not to need the snapshot", () => {
     const a = leaderThatOffered();
     expect(toC(a.step(matched(["c", "a", 2], 3)))).toMatchObject([
       { type: "append-request", previous: at(1, 3) },
     ]);
   });
 
-  test("offers its newest snapshot, and none that is too old to help", () => {
+  test("offers its latest snapshot instead of an older one", () => {
     const a = leaderOfCutLog();
     a.step(matched(["b", "a", 2], 4));
     a.snapshot(4, 3);
@@ -153,7 +157,7 @@ describe("a leader", () => {
     ]);
   });
 
-  test("gives no entry an earlier time than that of a snapshot that it received", () => {
+  test("never timestamps an entry earlier than a snapshot that it received", () => {
     const a = new Replica("a", {}, { now: 100 });
     const { snapshot, ...message } = offer(["c", "a", 1], at(1, 5));
     a.step({ ...message, snapshot: { ...snapshot, last: { ...snapshot.last, time: 9_000 } } });
@@ -172,10 +176,10 @@ describe("a leader", () => {
     ]);
   });
 
-  test("trap 29: continues with appends after a snapshot that it installed itself, before that is durable", () => {
+  test("trap 29: accepts appends after an installed snapshot that is not durable yet", () => {
     const a = new Replica("a");
     a.raft.step(offer(["c", "a", 1], at(1, 5)));
-    // Twice: first the log ends at the end of the snapshot, then after it.
+    // Send the append twice: once when the log ends at the snapshot, and once when it extends past it.
     for (let copy = 0; copy < 2; copy += 1) {
       a.raft.step(append(["c", "a", 1], at(1, 5), [command(1, 6)]));
     }
@@ -188,20 +192,20 @@ describe("a leader", () => {
     ]);
   });
 
-  test("trap 29: forgets the end of an installed snapshot when later entries are deleted too", () => {
+  test("trap 29: stops appending from an installed snapshot's index once the log is compacted past it", () => {
     const a = new Replica("a");
     a.step(offer(["c", "a", 1], at(1, 2)));
     a.step(append(["c", "a", 1], at(1, 2), [command(1, 3), command(1, 4)], { commit: 4 }));
     a.snapshot(4, 4);
     a.tick(TIMING.leaderStickiness);
     a.lead("b");
-    // The follower's log ends exactly at the end of that snapshot.
+    // The follower's log ends exactly where the first snapshot did.
     expect(toC(a.step(conflict(["c", "a", a.status.term], 4, at(1, 2))))).toMatchObject([
       { type: "snapshot-offer", snapshot: { last: at(1, 4) } },
     ]);
   });
 
-  test("trap 32: brings a partitioned learner up to date after its whole log was deleted, without a new entry", () => {
+  test("trap 32: catches up a partitioned learner from a fully compacted log, without needing a new entry", () => {
     const group = new Group(voters("a", "b", "c"));
     const a = group.elect("a");
     const d = group.join("d");
@@ -218,7 +222,7 @@ describe("a leader", () => {
     expect(a.leading.progress.get("d")).toMatchObject({ type: "replicate", matched: 2 });
   });
 
-  test("trap 32: finds out that a snapshot was installed although the response was lost, without a new entry", () => {
+  test("trap 32: detects an installed snapshot despite a lost response, without needing a new entry", () => {
     const a = leaderOfCutLog();
     a.snapshot(4, 4);
     a.step(conflict(["c", "a", 2], 3, at(0, 0)));
@@ -231,7 +235,7 @@ describe("a leader", () => {
     expect(a.leading.progress.get("c")).toMatchObject({ type: "replicate", matched: 4 });
   });
 
-  test("trap 33: offers a snapshot again after a failed transfer when the follower responds, not in a loop", () => {
+  test("trap 33: waits for the next heartbeat response before retrying a failed snapshot transfer", () => {
     const a = leaderThatOffered();
     for (let attempt = 1; attempt <= 3; attempt += 1) {
       a.raft.reportSnapshot("c", "failed");
@@ -249,13 +253,13 @@ describe("a leader", () => {
     expect(toC(a.step(heartbeatAnswer(["c", "a", 2])))).toEqual([]);
     expect(toC(a.tick(150))).toEqual([]);
     expect(toC(a.step(heartbeatAnswer(["c", "a", 2])))).toMatchObject([{ type: "snapshot-offer" }]);
-    // Without snapshotTimeout, only a report ends the offer.
+    // Without snapshotTimeout, the offer stays open until the host calls `reportSnapshot`.
     const patient = leaderThatOffered({ checkQuorum: false });
     patient.tick(100_000);
     expect(toC(patient.step(heartbeatAnswer(["c", "a", 2])))).toEqual([]);
   });
 
-  test("trap 33: ignores a report without an offer", () => {
+  test("trap 33: ignores reportSnapshot if no offer is pending", () => {
     const a = leaderOfCutLog();
     const before = a.leading.progress;
     for (const peer of ["b", "c", "stranger"]) {
@@ -331,7 +335,7 @@ describe("a follower", () => {
     });
   });
 
-  test("trap 31: keeps a log that matches the last entry of a snapshot: only the commit index moves", () => {
+  test("trap 31: only advances its commit index if its log already contains a snapshot's last entry", () => {
     const c = new Replica("c", { entries: log(1, 1, 2, 2, 2) });
     const sent = c.step(offer(["a", "c", 3], at(2, 3)));
     expect(outcomes(sent)).toEqual([{ type: "matched", through: 3 }]);
@@ -341,17 +345,17 @@ describe("a follower", () => {
     expect(c.disk.entries).toEqual(log(1, 1, 2, 2, 2));
   });
 
-  test("trap 31: answers a snapshot that ends before its commit index with that index", () => {
+  test("trap 31: responds to an outdated snapshot with its own commit index", () => {
     const c = new Replica("c", { entries: log(1, 1, 1), hardState: { term: 1, commit: 3 } });
     const sent = c.step(offer(["a", "c", 1], at(1, 2)));
     expect(outcomes(sent)).toEqual([{ type: "matched", through: 3 }]);
     expect(c.status).toMatchObject({ commit: 3, lastLog: at(1, 3) });
-    // Also if its last entry was deleted here.
+    // The same holds after the follower has compacted the snapshot's last entry.
     c.snapshot(3, 3);
     expect(outcomes(c.step(offer(["a", "c", 1], at(1, 2))))).toEqual([{ type: "matched", through: 3 }]);
   });
 
-  test("treats a snapshot offer like a heartbeat of its leader", () => {
+  test("treats a snapshot offer like a heartbeat from its leader", () => {
     const c = new Replica("c", {}, { random: () => 0.5 });
     c.step(heartbeat(["a", "c", 1]));
     const due = c.raft.wakeAt ?? 0;
@@ -364,7 +368,7 @@ describe("a follower", () => {
     expect(beaten.status).toMatchObject({ role: "follower", term: 1, leader: "a" });
   });
 
-  test("writes entries after a snapshot together with it", () => {
+  test("persists a snapshot and the entries that follow it in the same batch", () => {
     const c = new Replica("c");
     c.raft.step(offer(["a", "c", 1], at(1, 1)));
     c.raft.step(append(["a", "c", 1], at(1, 1), log(1, 1, 1, 1, 1).slice(1)));
@@ -382,7 +386,7 @@ describe("a follower", () => {
     expect(c.raft.wakeAt).toBe(due);
   });
 
-  test("acknowledges a snapshot with the newest round of its term, not with that of the offer", () => {
+  test("acknowledges a snapshot with the latest round of its own term, not the offer's round", () => {
     const c = new Replica("c");
     c.step(heartbeat(["a", "c", 4], { round: 7 }), heartbeat(["a", "c", 4], { round: 6 }));
     expect(only(c.step(offer(["a", "c", 4], at(2, 5), { round: 3 })), "append-response")).toMatchObject([
@@ -394,13 +398,13 @@ describe("a follower", () => {
     ]);
   });
 
-  test("ignores a snapshot that is newer than the term of the offer", () => {
+  test("ignores a snapshot whose last entry has a higher term than the offer", () => {
     const c = new Replica("c");
     expect(c.step(offer(["a", "c", 2], at(3, 5)))).toEqual([]);
     expect(c.status).toMatchObject({ term: 0, commit: 0 });
   });
 
-  test("without a configuration takes that of a snapshot", () => {
+  test("adopts a snapshot's configuration if it has none", () => {
     const d = new Replica("d", { configuration: undefined });
     d.step(offer(["a", "d", 2], at(2, 5), { configuration: voters("a", "d") }));
     expect(d.status).toMatchObject({ role: "follower", configuration: voters("a", "d") });
@@ -417,7 +421,7 @@ describe("a follower", () => {
   });
 });
 
-test("a restored log with a gap after its newest snapshot is refused", () => {
+test("a restored log with a gap after its latest snapshot is rejected", () => {
   const a = new Replica("a", {
     configuration: undefined,
     entries: log(1, 1, 1),
@@ -428,7 +432,7 @@ test("a restored log with a gap after its newest snapshot is refused", () => {
   expect(() => a.restart()).toThrow(/begins at 3.*ends at 0/);
 });
 
-test("a restored replica takes the configuration of its snapshot", () => {
+test("a restarted replica uses the configuration from its snapshot", () => {
   const d = new Replica("d", { configuration: undefined });
   d.step(offer(["a", "d", 2], at(2, 5), { configuration: voters("a", "d") }));
   d.restart();

@@ -1,6 +1,6 @@
 /**
- * Leadership transfer: the successor's log, leader stickiness of the other voters, what is refused meanwhile,
- * and what happens if it fails.
+ * Tests leadership transfer: what the successor's log must contain, how leader stickiness is bypassed, which
+ * requests are rejected during a transfer, and what happens if it fails.
  */
 import { describe, expect, test } from "vitest";
 import { Random } from "./simulation/random.ts";
@@ -16,8 +16,8 @@ function led(): Group {
   return group;
 }
 
-describe("a transfer", () => {
-  test("makes the successor lead at once, in spite of leader stickiness", () => {
+describe("a leadership transfer", () => {
+  test("elects the successor immediately, despite leader stickiness", () => {
     const group = led();
     const a = group.get("a");
     expect(a.raft.transferLeadership("c")).toEqual({ type: "started" });
@@ -47,7 +47,7 @@ describe("a transfer", () => {
     expect(sent).toHaveLength(2);
   });
 
-  test("refuses proposals and changes meanwhile, and names the successor", () => {
+  test("makes the leader reject proposals and membership changes, with a hint about the successor", () => {
     const group = led();
     const a = group.get("a");
     group.isolate("c");
@@ -63,7 +63,7 @@ describe("a transfer", () => {
     expect(a.raft.readIndex("r")).toEqual({ type: "started" });
   });
 
-  test("trap 19: is refused if the successor has not caught up, has no vote or already leads", () => {
+  test("trap 19: is rejected if the successor is behind, is not a voter, or is already the leader", () => {
     const group = new Group({ ...voters("a", "b", "c"), learners: ["l"] });
     const a = group.elect("a");
     for (const id of ["a", "l", "stranger"]) {
@@ -86,7 +86,7 @@ describe("a transfer", () => {
     });
   });
 
-  test("is possible to a follower that was unreachable for a while in which nothing was written", () => {
+  test("succeeds to a follower that was briefly unreachable but missed no entries", () => {
     const group = led();
     const a = group.get("a");
     group.isolate("c");
@@ -100,7 +100,7 @@ describe("a transfer", () => {
     expect(group.leader?.id).toBe("c");
   });
 
-  test("trap 19: is refused during a membership change and before an entry of the term is committed", () => {
+  test("trap 19: is rejected during a membership change, and before the leader commits in its term", () => {
     const a = new Replica("a");
     a.lead("b");
     expect(a.raft.transferLeadership("b")).toEqual({
@@ -115,7 +115,7 @@ describe("a transfer", () => {
     });
   });
 
-  test("trap 19: is ignored by a successor that does not have the leader's last entry durably", () => {
+  test("trap 19: is ignored by a successor that has not persisted the leader's last entry", () => {
     const c = new Replica("c");
     c.raft.step(append(["a", "c", 1], at(0, 0), log(1, 1)));
     const batch = c.raft.takeReady();
@@ -150,7 +150,7 @@ describe("a transfer", () => {
     expect(l.status).toMatchObject({ role: "learner", term: 2 });
   });
 
-  test("repeats the request to the successor, which may be lost", () => {
+  test("resends timeout-now to the successor in case it was lost", () => {
     const group = led();
     const a = group.get("a");
     a.raft.transferLeadership("c");
@@ -184,7 +184,7 @@ describe("a transfer", () => {
     const group = led();
     const a = group.get("a");
     a.raft.transferLeadership("c");
-    // The vote requests are lost. The next election of c is an ordinary one.
+    // Drop c's vote requests. Its next campaign is a normal one, starting with a pre-vote.
     group.loses = ({ from }) => from === "c";
     group.settle();
     expect(group.get("c").status).toMatchObject({ role: "candidate", term: 2 });
@@ -196,7 +196,7 @@ describe("a transfer", () => {
     expect(group.leader?.raft.propose("x")).toMatchObject({ type: "appended" });
   });
 
-  test("ignores leader stickiness in its own election only", () => {
+  test("bypasses leader stickiness only for the successor's first campaign", () => {
     const c = new Replica("c", { entries: log(1) });
     c.step(timeoutNow(["a", "c", 1], at(1, 1)));
     c.tick(TIMING.electionTimeout[1]);
@@ -210,7 +210,7 @@ describe("a transfer", () => {
   });
 });
 
-test("replicas with a lower range of election timeouts are elected", () => {
+test("the replica with the shortest election timeouts wins the election", () => {
   for (let seed = 1; seed <= 50; seed += 1) {
     const random = new Random(seed);
     const preferred = random.pick(["b", "c", "d", "e"]) ?? "b";

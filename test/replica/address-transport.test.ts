@@ -1,4 +1,4 @@
-/** Calls to other hosts, with any name. */
+/** Creates a transport that sends calls for any replica to `address`, through a mock `fetch`. */
 import { expect, test } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { RemoteReplica } from "../../src/protocol/remote-replica.ts";
@@ -17,7 +17,7 @@ function transportTo(
 }
 
 test.each(["https://10.0.0.2:9443", "https://peer-2.example:9443", "https://peer"])(
-  "a replica at %s is understood",
+  "returns the response of a replica at %s",
   async (address) => {
     const answer = '{"v":2}';
     const transport = transportTo(address, async (url) => respond(new Request(url), answer));
@@ -29,14 +29,14 @@ test.each([
   ["accepts no connection", true, () => Promise.reject(new Error("Network connection lost."))],
   ["refuses the request", false, async () => new Response(null, { status: 503 })],
   ["is silent", false, () => new Promise<Response>(() => {})],
-] as const)("a host that %s: its process is gone: %s", async (_, isGone, answer) => {
+] as const)("a call fails if the host %s (NoConnection: %s)", async (_, isGone, answer) => {
   const call = transportTo("https://peer", answer).ask("coordinator-2", "/peer/hello", encode({}), 10);
   const error = await call.catch((thrown: unknown) => thrown);
   expect(error).toBeInstanceOf(Error);
   expect(error instanceof NoConnection).toBe(isGone);
 });
 
-test("a call that may overtake has no number, so that it neither waits nor leaves a gap", async () => {
+test("an unordered call has no sequence number, so it neither waits for others nor leaves a gap", async () => {
   const numbers: (string | undefined)[] = [];
   const transport = transportTo("https://peer", async (_, { headers }) => {
     numbers.push(new Headers(headers).get(ORDER_HEADER)?.split(".").at(-1));

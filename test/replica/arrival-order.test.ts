@@ -1,4 +1,4 @@
-/** The order in which a replica takes the requests of another host. */
+/** Tests that a replica processes another host's requests in the order in which they were sent. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ArrivalOrder, Numbering, ORDER_HEADER } from "../../src/replica/peers/arrival-order.ts";
 
@@ -7,7 +7,7 @@ afterEach(() => void vi.useRealTimers());
 
 const GAP_TIMEOUT_MS = 100;
 
-/** Requests that were sent, and can arrive in any order. */
+/** A fake sender that numbers its requests, so that a test can deliver them in any order. */
 class Sender {
   readonly #numbering = new Numbering();
   readonly #orders: string[] = [];
@@ -21,7 +21,7 @@ class Sender {
     });
   }
 
-  /** The sender waits no longer for these. */
+  /** Makes the sender stop waiting for responses to these requests. */
   async giveUp(...requests: readonly number[]): Promise<void> {
     for (const request of requests) this.#answers[request]?.();
     await vi.advanceTimersByTimeAsync(0);
@@ -53,7 +53,7 @@ test("a request that has overtaken others waits for them", async () => {
   expect(taken).toEqual([0, 1, 2, 3]);
 });
 
-test("the next request ends the waiting for one that its sender has given up", async () => {
+test("the receiver stops waiting for a missing request once a later one shows that it was abandoned", async () => {
   const sender = new Sender();
   for (let count = 0; count < 3; count++) sender.send();
   const { taken, arrive } = receiver(sender);
@@ -64,7 +64,7 @@ test("the next request ends the waiting for one that its sender has given up", a
   expect(taken).toEqual([1, 2, 3]);
 });
 
-test("lost requests hold up the others once, not once for each gap, and then all are taken in order", async () => {
+test("several lost requests cost one timeout in total, after which the rest are processed in order", async () => {
   const sender = new Sender();
   for (let count = 0; count < 12; count++) sender.send();
   const { taken, arrive } = receiver(sender);
@@ -77,7 +77,7 @@ test("lost requests hold up the others once, not once for each gap, and then all
   expect(taken).toEqual([2, 5, 7, 9, 10, 3]);
 });
 
-test("requests that still arrive do not prolong the waiting for a lost one", async () => {
+test("new arrivals do not extend the wait for a lost request", async () => {
   const sender = new Sender();
   for (let count = 0; count < 30; count++) sender.send();
   const { taken, arrive } = receiver(sender);
@@ -89,7 +89,7 @@ test("requests that still arrive do not prolong the waiting for a lost one", asy
   expect(taken.length).toBeGreaterThan(5);
 });
 
-test("a restarted replica waits for no request that the one before has answered", async () => {
+test("a restarted replica does not wait for requests that completed before the restart", async () => {
   const sender = new Sender();
   for (let count = 0; count < 3; count++) sender.send();
   await sender.giveUp(0, 1, 2);

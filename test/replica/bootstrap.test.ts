@@ -1,5 +1,6 @@
 /**
- * Decisions about bootstrap, lost storage and returning replicas. test/cluster/bootstrap.test.ts runs them on workerd.
+ * Tests the decision logic for bootstrapping, lost storage and rejoining replicas.
+ * test/cluster/bootstrap.test.ts covers the same logic on workerd.
  */
 import { describe, expect, test } from "vitest";
 import { bootstrapStep, type Founding, type Introduction } from "../../src/replica/bootstrap.ts";
@@ -23,7 +24,7 @@ const holder = (name: string, incarnation: string, held = founding): Introductio
 });
 
 describe("bootstrap", () => {
-  test("the first replica founds the group once all others have responded and are blank", () => {
+  test("the first replica bootstraps the cluster once all others have reported empty storage", () => {
     const decision = bootstrapStep(self("coordinator-1", "a"), NAMES, [
       blank("coordinator-2", "b"),
       blank("coordinator-3", "c"),
@@ -31,7 +32,7 @@ describe("bootstrap", () => {
     expect(decision).toEqual({ type: "found", members: founding.members });
   });
 
-  test("the first replica waits for replicas that have not responded, and names them", () => {
+  test("the first replica waits for replicas that have not responded, and lists them", () => {
     const decision = bootstrapStep(self("coordinator-1", "a"), NAMES, [blank("coordinator-3", "c")]);
     expect(decision).toEqual({
       type: "wait",
@@ -40,7 +41,7 @@ describe("bootstrap", () => {
     });
   });
 
-  test("no other replica founds the group, even if all have responded", () => {
+  test("no other replica bootstraps the cluster, even if all have responded", () => {
     const decision = bootstrapStep(self("coordinator-2", "b"), NAMES, [
       blank("coordinator-1", "a"),
       blank("coordinator-3", "c"),
@@ -48,12 +49,12 @@ describe("bootstrap", () => {
     expect(decision).toMatchObject({ type: "wait", for: ["coordinator-1"] });
   });
 
-  test("a blank replica adopts a founding that names its own incarnation", () => {
+  test("an empty replica adopts a bootstrap record that lists its incarnation", () => {
     const decision = bootstrapStep(self("coordinator-3", "c"), NAMES, [holder("coordinator-2", "b")]);
     expect(decision).toEqual({ type: "adopt", founding });
   });
 
-  test("trap 43: a wiped replica never votes under its old name, and the first one does not found again", () => {
+  test("trap 43: a wiped replica reports lost storage instead of rejoining or bootstrapping again", () => {
     for (const name of NAMES) {
       const answers = NAMES.filter((other) => other !== name).map((other) => holder(other, "x"));
       const decision = bootstrapStep(self(name, "new"), NAMES, answers);
@@ -61,7 +62,7 @@ describe("bootstrap", () => {
     }
   });
 
-  test("a wiped first replica does not found a second group, even if only one other replica knows the first", () => {
+  test("a wiped first replica does not bootstrap again, even if only one peer remembers the cluster", () => {
     const decision = bootstrapStep(self("coordinator-1", "new"), NAMES, [
       holder("coordinator-2", "b"),
       blank("coordinator-3", "also-new"),
@@ -69,7 +70,7 @@ describe("bootstrap", () => {
     expect(decision).toMatchObject({ type: "lost", known_as: "a" });
   });
 
-  test("a replica joins no group if others name different ones", () => {
+  test("a replica waits if its peers report conflicting bootstrap records", () => {
     const other = { ...founding, founding_id: "f2" };
     const decision = bootstrapStep(self("coordinator-3", "c"), NAMES, [
       holder("coordinator-1", "a"),
@@ -78,13 +79,13 @@ describe("bootstrap", () => {
     expect(decision).toMatchObject({ type: "wait", for: [] });
   });
 
-  test("a founding of another cluster is ignored", () => {
+  test("a bootstrap record from another cluster is ignored", () => {
     const other = { ...founding, cluster_id: "other" };
     const decision = bootstrapStep(self("coordinator-3", "c"), NAMES, [holder("coordinator-1", "a", other)]);
     expect(decision).toMatchObject({ type: "wait" });
   });
 
-  test("a group of one founds itself at once", () => {
+  test("a single replica bootstraps immediately", () => {
     const decision = bootstrapStep(self("coordinator-1", "a"), ["coordinator-1"], []);
     expect(decision).toEqual({ type: "found", members: [{ name: "coordinator-1", incarnation: "a" }] });
   });

@@ -1,4 +1,7 @@
-/** A membership command in an idle group relies only on what the members have done since the command began. */
+/**
+ * Tests that membership changes judge a replica's health only by what it has done since the command started.
+ * In an idle cluster, anything that the leader knew before may be out of date.
+ */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
 import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
@@ -14,7 +17,7 @@ afterEach(() => group.release());
 
 const ask = (change: Change) => group.call<ChangeAnswer>(group.leader, "/membership", change);
 
-test("a removal is refused if a voter fails while the leaving replica finishes its requests", async () => {
+test("a removal is rejected if another voter fails while the departing replica is draining", async () => {
   const { platform, time } = group;
   const [leaving, failing] = group.followers;
   let hasFailed = false;
@@ -27,7 +30,7 @@ test("a removal is refused if a voter fails while the leaving replica finishes i
   await group.apply(EVENT);
 });
 
-test("a removal does not count on a voter that answers heartbeats while its storage hangs", async () => {
+test("a removal is rejected if it relies on a voter that responds to heartbeats but whose storage hangs", async () => {
   const { platform, time } = group;
   const [leaving, hanging] = group.followers;
   await group.apply(EVENT);
@@ -38,7 +41,7 @@ test("a removal does not count on a voter that answers heartbeats while its stor
   await group.apply(EVENT);
 });
 
-test("a learner that answers a greeting and stores no entry is not promoted", async () => {
+test("a learner that responds to /peer/hello but stores no entries is not promoted", async () => {
   const { platform, time } = group;
   const node_id = "coordinator-4";
   await time.outcome(ask({ change: "add", node_id }));
@@ -47,15 +50,15 @@ test("a learner that answers a greeting and stores no entry is not promoted", as
   expect(await time.outcome(ask({ change: "promote", node_id }))).toMatchObject({ code: "learner-behind" });
 });
 
-test("a leader that is cut off does not confirm that it leads", async () => {
+test("a partitioned leader rejects a transfer to itself with not-leader", async () => {
   const { platform, time, leader } = group;
-  // The group is awake, so the leader has no doubt yet.
+  // Wake the cluster, so that the leader has just heard from a quorum.
   await group.apply(EVENT);
   platform.fate = ({ from, to }) => (from.name === leader || to === leader ? "kept" : "arrives");
   expect(await time.outcome(ask({ change: "transfer", to: leader }))).toMatchObject({ type: "not-leader" });
 });
 
-test("no transfer begins to a voter that has died", async () => {
+test("a transfer to a dead voter is rejected without interrupting writes", async () => {
   const { platform, time } = group;
   const [dead] = group.followers;
   time.stall(1e9, dead);
@@ -65,7 +68,7 @@ test("no transfer begins to a voter that has died", async () => {
   expect(await time.outcome(asked)).toMatchObject({ code: "learner-behind" });
 });
 
-test("a transfer without a name chooses the living voter", async () => {
+test("a transfer without a target picks the live voter", async () => {
   const { platform, time } = group;
   const [dead, living] = group.followers;
   time.stall(1e9, dead);
@@ -79,7 +82,7 @@ test("a transfer without a name chooses the living voter", async () => {
 test("a transfer fails if another replica is elected", async () => {
   const { platform, time, leader } = group;
   const [mute] = group.followers;
-  // The successor's new term ends the leader's, but neither of them gets a vote.
+  // The successor's higher term deposes the leader, but neither of them can collect votes.
   platform.fate = (call) =>
     call.from.name === mute || (call.from.name === leader && call.carries("pre-vote-request"))
       ? "lost"
@@ -90,7 +93,7 @@ test("a transfer fails if another replica is elected", async () => {
   });
 });
 
-test("repeated transfers get past two of five voters that cannot ask for votes", async () => {
+test("a transfer without a target skips the voters to which earlier transfers failed", async () => {
   const { platform, time, leader, followers: mute } = group;
   const healthy = ["coordinator-4", "coordinator-5"];
   for (const node_id of healthy) {
@@ -110,7 +113,7 @@ test("repeated transfers get past two of five voters that cannot ask for votes",
   });
 });
 
-test("a replica that was to be removed serves clients as soon as it is elected instead", async () => {
+test("a replica that is draining for removal serves clients again if it is elected leader", async () => {
   const { platform, time, leader } = group;
   const [leaving, other] = group.followers;
   let isRetiring = false;

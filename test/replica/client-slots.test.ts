@@ -1,16 +1,16 @@
-/** Slots for streams and waiting reads at a replica, and how tokens share them. */
+/** Tests how tokens share a replica's limited slots for streams and long polls. */
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { CLIENT_SLOTS_MAX, ClientSlots } from "../../src/replica/events/client-slots.ts";
 
-/** Clients of several tokens, each of which takes a slot and returns it when asked to. */
+/** Fake clients with various tokens. Each acquires a slot, and releases it when it is evicted. */
 class Clients {
   readonly places = new ClientSlots();
   readonly held = new Map<string, number>();
-  /** Names of the slots that were taken back. */
+  /** The names of the evicted clients. */
   readonly ended: string[] = [];
   #taken = 0;
 
-  /** Returns whether there was a free slot. */
+  /** Tries to acquire a slot for `owner`, and returns whether it succeeded. */
   take(owner: string | undefined): boolean {
     const name = `${owner} ${++this.#taken}`;
     const leave = this.places.take(owner, () => {
@@ -27,8 +27,8 @@ class Clients {
   }
 }
 
-describe("when one token uses all slots for streams and waiting reads", () => {
-  test("every other token gets one of these slots, the oldest first", () => {
+describe("when one token holds every slot for streams and long polls", () => {
+  test("other tokens get slots by evicting its oldest clients", () => {
     const clients = new Clients();
     for (let count = 0; count < CLIENT_SLOTS_MAX; count++) expect(clients.take("greedy")).toBe(true);
     expect(clients.take("greedy")).toBe(false);
@@ -56,7 +56,7 @@ describe("when one token uses all slots for streams and waiting reads", () => {
     expect(clients.ended).toHaveLength(CLIENT_SLOTS_MAX / 2);
   });
 
-  test("a waiting read that loses its slot responds as after its timeout", async () => {
+  test("an evicted long poll returns as if it had timed out", async () => {
     const places = new ClientSlots();
     const waits = Array.from({ length: CLIENT_SLOTS_MAX }, () =>
       places.wait("greedy", 1_000, () => () => {}),
@@ -75,7 +75,7 @@ test("without tokens all clients share the slots, and none loses its slot", () =
   expect(clients.ended).toEqual([]);
 });
 
-test("all waits share a few timers, end no earlier than asked, and leave no timer after a second", async () => {
+test("long polls share a few timers, never time out early, and leave no timer running a second after they finish", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
   onTestFinished(() => void vi.useRealTimers());
   const slots = new ClientSlots();
@@ -88,7 +88,7 @@ test("all waits share a few timers, end no earlier than asked, and leave no time
     wakeLast = wake;
     return () => {};
   });
-  // Each wait ends before all earlier ones, and a timer serves 50 ms.
+  // Each new wait has the earliest deadline so far, but deadlines within 50 ms share a timer.
   expect(vi.getTimerCount()).toBe(20);
   await vi.advanceTimersByTimeAsync(2_000);
   expect([late.length, Math.min(...late), Math.max(...late)]).toEqual([CLIENT_SLOTS_MAX - 1, 0, 49]);

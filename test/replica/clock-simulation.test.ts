@@ -1,9 +1,11 @@
 /**
- * Real replicas on hosts whose clocks step both ways, by seconds or days, while the group works, is idle or loses its leader. A seed decides
- * everything. `FROM=1 TO=5000 npx vitest run test/replica/clock-simulation.test.ts` runs more of them.
+ * Runs real replicas on simulated hosts whose clocks jump forward or backward, by seconds or days, while the
+ * cluster is busy, idle or losing its leader. Each run is determined by its seed. For more seeds, use `FROM=1
+ * TO=5000 npx vitest run test/replica/clock-simulation.test.ts`.
  *
- * While at most one clock is wrong and no replica is missing, entries have the true time, nothing expires or is deleted early, and
- * timeouts go on. With a replica missing, no entry is ahead. Writes always succeed, also after all clocks went back.
+ * As long as at most one clock is wrong and all replicas are up, entries must have correct timestamps,
+ * nothing may expire or be deleted early, and timeouts must still fire. If a replica is down, timestamps may
+ * lag but must not be in the future. Writes must always succeed, even after all clocks jump back.
  */
 import { expect, test } from "vitest";
 import { Group, NAMES } from "./harness.ts";
@@ -13,7 +15,10 @@ const FROM = Number(process.env.FROM ?? 1);
 const TO = Number(process.env.TO ?? FROM + 7);
 const HOUR_MS = 3_600_000;
 const STEPS_MS = [300, 1_500, 2_500, 20_000, 600_000, 8 * 24 * HOUR_MS];
-/** A step below two seconds looks like a slow event, and clocks within a second agree. */
+/**
+ * The tolerated timestamp error. A jump of under two seconds is indistinguishable from a slow event, and
+ * clocks within one second of each other are treated as equal.
+ */
 const ERROR_MS_MAX = 3_500;
 const LEASE_MS = 10_000;
 const ROUNDS = 3;
@@ -24,7 +29,7 @@ class Run {
   #lease: string | undefined;
   #tasks = 0;
   #lastTime = 0;
-  /** How far any entry was ahead of the true time. */
+  /** The furthest that any entry's timestamp has been ahead of the true time. */
   #ahead_ms = 0;
 
   constructor(group: Group) {
@@ -62,7 +67,7 @@ class Run {
     expect(await routed.task("waiting")).toMatchObject({ status: "pending" });
   }
 
-  /** One clock steps, and is set right again. */
+  /** Makes one clock jump, checks the cluster, and then corrects the clock. */
   async #round(): Promise<void> {
     const group = this.#group;
     const { time, random } = group;
@@ -93,12 +98,13 @@ class Run {
     time.step(wrong, -step_ms);
     await time.pass(this.#pick([0, 1, 100, 1_200]));
     await this.#write();
-    // Readings of a clock count for two seconds, so the next wrong clock would be a second one before that.
+    // Clock readings stay valid for two seconds. Let them expire, or the next round would see two wrong
+    // clocks.
     await time.pass(2_000);
     if (this.#lease !== undefined) expect(await routed.heartbeat(this.#lease)).toBe("continue");
   }
 
-  /** By how much the entry's time was before the true time. */
+  /** Submits a task, and returns how far its timestamp lags behind the true time. */
   async #write(): Promise<number> {
     const task_id = `task-${++this.#tasks}`;
     const began = this.#group.time.now;
@@ -120,7 +126,7 @@ class Run {
 }
 
 test.each(Array.from({ length: TO - FROM + 1 }, (_, nth) => FROM + nth))(
-  "steps of the clocks lose nothing and stop nothing (seed %d)",
+  "clock jumps cause no data loss or outage (seed %d)",
   async (seed) => {
     const PROFILE = seed % 8 === 0 ? "balanced" : "cloudflare";
     const variables = { PROFILE, LEASE_MS: String(LEASE_MS), SLEEP_AFTER_MS: "1000" };

@@ -1,4 +1,4 @@
-/** Replicas whose clocks are wrong or jump: what clients, workers and operators notice of it. */
+/** Tests how wrong or jumping replica clocks affect clients, workers and operators. */
 import { afterEach, expect, test } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { EVENT, Group, type GroupOptions, NAMES } from "./harness.ts";
@@ -26,7 +26,7 @@ async function gauge(name: string): Promise<number> {
   return Number(new RegExp(`^${name}\\{.*\\} (.*)$`, "m").exec(metrics)?.[1]);
 }
 
-/** How far the time of a new entry is ahead of the true time. */
+/** Submits a task, and returns how far its timestamp is ahead of the true time. */
 async function errorOfEntry(task_id: string): Promise<number> {
   await routed.submit(task_id, { circuit: "other" });
   return ((await routed.task(task_id))?.created_at ?? Number.NaN) - group.time.now;
@@ -43,13 +43,13 @@ test.each([0, 1] as const)(
     const began = group.time.now;
     await routed.write(EVENT);
     expect(group.time.now - began).toBeLessThan(2_000);
-    // Of two clocks, the group follows the one that agrees with its log.
+    // With only two clocks left, the cluster trusts the one that agrees with its log.
     await group.time.pass(3_000);
     expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(1_000);
   },
 );
 
-test("writes go on under load after all three clocks went back", async () => {
+test("writes continue under load after all three clocks jump back", async () => {
   await found();
   let applied = 0;
   const stop = group.load(4, ({ type }) => {
@@ -66,7 +66,7 @@ test("writes go on under load after all three clocks went back", async () => {
 });
 
 test.each([0, MINUTE_MS])(
-  "writes go on when all clocks go back after %d ms without one, also when a call is lost",
+  "a write succeeds despite lost calls when all clocks jump back after %d ms of idle time",
   async (idle_ms) => {
     await found();
     await group.time.pass(idle_ms);
@@ -78,7 +78,7 @@ test.each([0, MINUTE_MS])(
   },
 );
 
-test("an idle leader that is eight days ahead for some seconds deletes no proof and spoils no deadline", async () => {
+test("an idle leader's clock briefly jumping eight days ahead neither deletes proofs nor breaks deadlines", async () => {
   await found();
   await routed.complete(await routed.lease("proved"));
   await group.time.pass(MINUTE_MS);
@@ -94,7 +94,7 @@ test("an idle leader that is eight days ahead for some seconds deletes no proof 
   expect(await routed.task("urgent")).toMatchObject({ status: "pending" });
 });
 
-test("the first entry after a long idle time has the true time, although the first follower to answer is behind", async () => {
+test("the first entry after an idle day has the right timestamp, even if the fastest follower's clock is behind", async () => {
   await found();
   const [behind] = group.followers;
   await group.passQuickly(DAY_MS);
@@ -104,7 +104,7 @@ test("the first entry after a long idle time has the true time, although the fir
 });
 
 test.each([8 * DAY_MS, -10 * MINUTE_MS])(
-  "after the leader's clock stepped by %d ms, a lease lasts while its worker is heard, and no longer",
+  "after the leader's clock jumps by %d ms, a lease expires only once its worker's heartbeats stop",
   async (step_ms) => {
     await found({ variables: { LEASE_MS: "2000" } });
     const lease_id = await routed.lease("long", { max_runtime_ms: MINUTE_MS });
@@ -118,7 +118,7 @@ test.each([8 * DAY_MS, -10 * MINUTE_MS])(
   },
 );
 
-test("the first entry after an idle hour has the true time, although the leader's clock went back by that hour", async () => {
+test("the first entry after an idle hour has the right timestamp, even if the leader's clock jumped back an hour", async () => {
   await found();
   await group.time.pass(10_000);
   expect(await gauge("consensus_asleep")).toBe(1);
@@ -127,7 +127,7 @@ test("the first entry after an idle hour has the true time, although the leader'
   expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(1_000);
 });
 
-test("a delay ends on time in an idle group whose leader's clock went back", async () => {
+test("a delayed task becomes pending on time in an idle cluster whose leader's clock jumped back", async () => {
   await found();
   await routed.submit("later", { delay_ms: MINUTE_MS });
   await group.time.pass(10_000);
@@ -141,7 +141,7 @@ test("a delay ends on time in an idle group whose leader's clock went back", asy
   });
 });
 
-test("a lease outlasts a step forward of all clocks", async () => {
+test("a lease survives all clocks jumping forward", async () => {
   await found();
   const lease_id = await routed.lease("long");
   for (const name of NAMES) group.time.step(name, 10 * MINUTE_MS);
@@ -155,7 +155,7 @@ test.each([
   [HOUR_MS, "3600 s ahead of"],
   [-5_000, "5 s behind"],
 ])(
-  "a leader whose clock is %d ms ahead says so, and its entries have the true time",
+  "a leader whose clock is off by %d ms warns about it, and still timestamps entries correctly",
   async (ahead_ms, words) => {
     await found();
     const [wrong] = group.followers;
@@ -168,7 +168,7 @@ test.each([
     expect(await gauge("raft_clock_ahead_seconds")).toBeCloseTo(ahead_ms / 1_000, 1);
     expect(group.logs.filter((line) => line.includes("clock: ahead_of_majority_ms="))).toHaveLength(1);
     expect(Math.abs(await errorOfEntry("a"))).toBeLessThan(100);
-    // Its alarm comes at the true time as well.
+    // The leader's alarm also fires at the correct time.
     await routed.submit("later", { delay_ms: MINUTE_MS });
     await group.time.pass(MINUTE_MS - 1_000);
     const { commit } = group.seen;
@@ -176,14 +176,14 @@ test.each([
   },
 );
 
-test("slow answers are not taken for wrong clocks", async () => {
+test("slow responses are not mistaken for clock skew", async () => {
   await found({ variables: { PROFILE: "geo" } });
   group.platform.latencyOfAnswer = () => 1_200;
   await group.time.pass(2_000);
   expect(await warnings()).toEqual([]);
 });
 
-test("a log that is ahead of all clocks says so, ends delays and pulls, and catches up", async () => {
+test("when log time is ahead of all clocks, the leader warns and keeps timers running until the clocks catch up", async () => {
   await found({ variables: { PROFILE: "cloudflare" } });
   const lease_id = await routed.lease("a");
   for (const name of NAMES) group.time.step(name, -MINUTE_MS);
@@ -206,7 +206,7 @@ test("a log that is ahead of all clocks says so, ends delays and pulls, and catc
   expect(await warnings()).toEqual([]);
 });
 
-test("a delay ends in a group of one whose log is ahead of its clock", async () => {
+test("a delayed task becomes pending on a single replica whose log time is ahead of its clock", async () => {
   group = new Group({ variables: { REPLICAS: "1" } });
   routed = new Routed(group);
   const [only] = NAMES;
@@ -220,7 +220,7 @@ test("a delay ends in a group of one whose log is ahead of its clock", async () 
   expect(await routed.task("later")).toMatchObject({ status: "pending" });
 });
 
-test("a group of one answers its first requests without waiting for an election timeout", async () => {
+test("a single replica serves its first requests without waiting for an election timeout", async () => {
   group = new Group({ variables: { REPLICAS: "1", PROFILE: "geo" } });
   routed = new Routed(group);
   const began = group.time.now;

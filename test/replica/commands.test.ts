@@ -1,4 +1,7 @@
-/** Commands on the leader: which are refused, when they are sent, and what happens when a write fails. */
+/**
+ * Tests how the leader handles commands: which ones it rejects, when it replicates them, and what happens if
+ * a disk write fails.
+ */
 import { afterEach, describe, expect, test } from "vitest";
 import type { PeerMessage } from "../../src/protocol/codec.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
@@ -12,12 +15,12 @@ afterEach(() => group.release());
 const carriesEntries = (message: PeerMessage) =>
   message.type === "append-request" && message.entries.length > 0;
 
-describe("a command that this version does not know", () => {
+describe("an unsupported command", () => {
   for (const [what, body] of Object.entries({
     "of another type": { type: "cancel-everything", task_id: "x" },
     "of another version": { ...EVENT, v: RULES_VERSION + 1 },
   })) {
-    test(`${what} is refused with an error that names the replica to upgrade, and nothing is appended`, async () => {
+    test(`${what} is rejected with advice to upgrade, and nothing is appended`, async () => {
       group = await Group.founded();
       const before = NAMES.map((name) => rowsOf(group.platform.instance(name).disk));
       const answer = await group.time.outcome(group.propose(body));
@@ -30,16 +33,16 @@ describe("a command that this version does not know", () => {
   }
 });
 
-describe("while replicas are upgraded one by one", () => {
+describe("during a rolling upgrade", () => {
   const EVENT_OF_1: Command = { v: 1, id: "a", type: "append-event", kind: "noted", body: "{}" };
   const FORGET_OF_4: Command = { v: 4, id: "b", type: "forget-events", retain: 1 };
 
-  test("commands are appended with the newest rules that all replicas know", () => {
+  test("commands are appended with the newest state machine version that all replicas support", () => {
     expect(versioned(EVENT_OF_1, 1, 3)).toBe(EVENT_OF_1);
     expect(versioned(EVENT_OF_1, 4, 3)).toEqual({ ...EVENT_OF_1, v: 4 });
   });
 
-  test("a new command is refused until all replicas know it, or one was applied before", () => {
+  test("a new command type is rejected until all replicas support its version or that version is already in use", () => {
     const answer = versioned(FORGET_OF_4, 3, 3);
     expect(answer).toMatchObject({ type: "unavailable", code: "version-unknown" });
     expect(versioned(FORGET_OF_4, 4, 3)).toBe(FORGET_OF_4);
@@ -48,7 +51,7 @@ describe("while replicas are upgraded one by one", () => {
 });
 
 describe("the leader's appends", () => {
-  test("are sent before its own write, also with many waiting commands", async () => {
+  test("are sent before its own disk write, even when many commands are queued", async () => {
     group = await Group.founded({ flush_ms: 10, variables: { MAX_BATCH_ENTRIES: "10" } });
     const { platform, time } = group;
     let sent = 0;
@@ -65,7 +68,7 @@ describe("the leader's appends", () => {
     expect(afterWrite).toBe(0);
   });
 
-  test("arrive in order, also if their latencies differ", async () => {
+  test("arrive in order, even if their latencies differ", async () => {
     group = await Group.founded({ flush_ms: 3 });
     const { platform, time, random, seen } = group;
     let appends = 0;
@@ -96,7 +99,7 @@ describe("the leader's appends", () => {
   });
 });
 
-test("when a flush fails, the instance ends, all its callers get a response and the group continues", async () => {
+test("a failed flush terminates the leader's instance and fails its pending commands, and the cluster recovers", async () => {
   group = await Group.founded();
   const { platform, time, leader, seen } = group;
   const failing = platform.instance(leader);
@@ -121,7 +124,7 @@ test("when a flush fails, the instance ends, all its callers get a response and 
   expect(applied).toBeGreaterThan(before);
 });
 
-test("a command whose client has stopped waiting is dropped from the leader's queue, and later ones are not", async () => {
+test("the leader drops a queued command whose client has timed out, but keeps the commands behind it", async () => {
   group = await Group.founded({ flush_ms: 50 });
   const { leader, time } = group;
   const propose = (id: string, expires_in_ms?: number): Promise<ProposeAnswer> =>

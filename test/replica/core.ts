@@ -1,4 +1,6 @@
-/** A Raft core over SQLite, without an engine around it: for tests of the queues before it. */
+/**
+ * Creates a Raft core backed by SQLite, without the replica's engine, for testing the queues that feed it.
+ */
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import type { Raft } from "../../src/raft/index.ts";
 import { startCore } from "../../src/replica/consensus/raft-node.ts";
@@ -6,7 +8,7 @@ import { Store } from "../../src/replica/storage/store.ts";
 import type { Command } from "../../src/state-machine/commands.ts";
 import { Disk, storageOn } from "./platform.ts";
 
-/** Starts the core of a group of one, which does not lead yet. */
+/** Starts the core of a single-replica group, without electing it. */
 export function startedCore(): { readonly raft: Raft<Command>; readonly store: Store } {
   const store = new Store(storageOn(new Disk()));
   const configuration = parseConfiguration({ CLUSTER_ID: "troika", REPLICAS: "3" });

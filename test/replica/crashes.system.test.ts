@@ -1,7 +1,8 @@
 /**
- * A replica crashes at every step of a checkpoint, of a snapshot that it sends, and of one that it installs: alone,
- * with or without what it had not flushed, or with the whole process. It starts again, struck down once more while it
- * does so; what was acknowledged is there, and its records equal those of the replicas that went on.
+ * Crashes a replica at every step of taking a checkpoint, sending a snapshot and installing a snapshot. The
+ * crash either aborts the instance, with or without losing unflushed writes, or kills the whole process. The
+ * replica then crashes once more during startup. Afterward, it must have every acknowledged write, and the
+ * same records as the other replicas.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { differences, recordsOf } from "../support/records.ts";
@@ -11,7 +12,10 @@ import type { Platform } from "./platform.ts";
 
 type End = NonNullable<ReturnType<Platform["strike"]>>;
 const ENDS: readonly End[] = ["aborted", "aborted, unflushed", "killed"];
-/** Every end at every step, chunk after chunk, takes minutes: `CRASHES=all`. Else the ends take turns at a receiver. */
+/**
+ * Set `CRASHES=all` to try every kind of crash at every step of every chunk, which takes minutes. By default,
+ * the snapshot receiver's test rotates through the kinds of crash.
+ */
 const ALL = process.env.CRASHES === "all";
 const TIMES = ALL ? Number.POSITIVE_INFINITY : 1;
 
@@ -28,10 +32,13 @@ const SMALL = {
 const LARGE = 12;
 
 let written: number;
-/** Acknowledged, by the id of their command. */
+/** The sequence numbers of acknowledged events, keyed by command ID. */
 let seqs: Map<string, number>;
 
-/** The first are events, a few of which fill a chunk; later on every third is an open task. */
+/**
+ * Builds the nth command. The first LARGE are events so big that a few fill a snapshot chunk. After that,
+ * every third command submits a task.
+ */
 function body(number: number): Body {
   if (number % 3 > 0 || number <= LARGE) {
     const text = "y".repeat(number <= LARGE ? 30_000 : 20);
@@ -40,7 +47,7 @@ function body(number: number): Body {
   return submission(number);
 }
 
-/** As a client does it: repeated under its id until it is acknowledged. */
+/** Writes the next command as a client would, retrying with the same ID until it is acknowledged. */
 async function write(): Promise<void> {
   const number = ++written;
   const id = `write-${number}`;
@@ -131,7 +138,10 @@ async function founded(options: GroupOptions = {}): Promise<void> {
   await writeMany(LARGE + 10);
 }
 
-/** Crashes a replica that was away, or the one that it pulls from, while checkpoints go on. */
+/**
+ * Partitions a follower until it needs a snapshot, and then crashes the sender or the receiver at every step
+ * of the transfer, while checkpoints continue.
+ */
 async function everyStepOfSnapshot(
   role: "sender" | "receiver",
   endAt: (at: number) => End,
@@ -149,7 +159,7 @@ async function everyStepOfSnapshot(
     const strike = strikeDown(role === "receiver" ? away : group.leader, at, endAt(at));
     platform.fate = () => "arrives";
     await writeMany(12);
-    // A process that was killed does not start by itself.
+    // Keep writing, because a killed process restarts only when it receives a request.
     for (let tries = 1; checkpointOf(away) < target; tries++) {
       if (tries > 100) throw new Error(`${away} is at ${checkpointOf(away)} of ${target}`);
       await writeMany(1);
@@ -161,9 +171,9 @@ async function everyStepOfSnapshot(
 }
 
 for (const end of ENDS) {
-  describe(`a replica ${end}`, () => {
+  describe(`a crashed replica (${end})`, () => {
     for (const role of ["leader", "follower"]) {
-      test(`at every step of a checkpoint, as ${role}, and of cutting its log, loses nothing`, async () => {
+      test(`loses no data at any step of a checkpoint or log compaction as the ${role}`, async () => {
         await founded();
         const passed = await everyStep(async (at) => {
           const strike = strikeDown(role === "leader" ? group.leader : group.followers[0], at, end);
@@ -185,7 +195,7 @@ for (const end of ENDS) {
       });
     }
 
-    test("at every step of a snapshot that it sends loses nothing", async () => {
+    test("loses no data at any step of sending a snapshot", async () => {
       const passed = await everyStepOfSnapshot("sender", () => end);
       const steps = [
         "SELECT records",
@@ -200,7 +210,7 @@ for (const end of ENDS) {
 }
 
 for (const [turn, end] of (ALL ? ENDS : ENDS.slice(0, 1)).entries()) {
-  test(`a replica ${ALL ? end : "struck down"} at every step of a snapshot that it takes in loses nothing`, async () => {
+  test(`a crash (${ALL ? end : "struck down"}) at any step of installing a snapshot loses no data`, async () => {
     const passed = await everyStepOfSnapshot("receiver", (at) => ENDS[ALL ? turn : at % ENDS.length] ?? end);
     expect([...passed]).toEqual(
       expect.arrayContaining([
@@ -227,7 +237,10 @@ function lastOf(name: string): number {
   return (row as { readonly last: number }).last;
 }
 
-/** How many appends left the leader in an event that did not write their entries. */
+/**
+ * Starts counting the appends that the leader sends without writing their entries in the same event. Returns
+ * a function that reads the count.
+ */
 function countEarlyAppends(): () => number {
   const { platform } = group;
   const { watch } = platform;
@@ -244,8 +257,8 @@ function countEarlyAppends(): () => number {
   return () => early;
 }
 
-test("a leader on a host with a slow disk writes entries after it has sent them, and loses none at any step", async () => {
-  // A Worker whose replicas are about to move to hosts.
+test("a self-hosted leader with a slow disk sends entries before writing them, and loses none in a crash", async () => {
+  // A Worker that is only preparing to migrate its replicas to hosts still sends and writes in one event.
   await founded({ flush_ms: 10, variables: { PEER_SECRET: "0".repeat(64) } });
   const inOneEvent = countEarlyAppends();
   await writeMany(10);
@@ -256,7 +269,8 @@ test("a leader on a host with a slow disk writes entries after it has sent them,
   const early = countEarlyAppends();
   const { term } = group.seen;
   await writeMany(4);
-  // A leader that lacks its own entries would stop, and its successor would repair its log.
+  // Check that the term is unchanged. A leader that failed to write its entries would stop, and its successor
+  // would hide the bug by repairing its log.
   expect(group.seen.term, group.logs.join("\n")).toBe(term);
   expect(lastOf(group.leader)).toBe(Math.max(...NAMES.map(lastOf)));
   await everyStep(async (at) => {

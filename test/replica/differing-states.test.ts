@@ -1,6 +1,7 @@
 /**
- * A replica whose state differs from the others'. The real state machine depends on the log alone, so here it fails, or
- * answers otherwise, at one replica and not at the others: the leader applies an entry first.
+ * Tests what happens when one replica's state diverges. The real state machine is deterministic, so we mock
+ * it to throw or return a different outcome on just one replica. The mock tells replicas apart by the order
+ * in which they apply an entry, and the leader is always first.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
@@ -10,7 +11,7 @@ import { Strike } from "../support/steps.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 const defect = vi.hoisted(() => ({ outcome: (real: unknown, _nth: number): unknown => real }));
-/** How often each odd event was applied. */
+/** How many times each event of kind "odd" has been applied, keyed by log index. */
 const times = vi.hoisted(() => new Map<number, number>());
 vi.mock("../../src/state-machine/apply-command.ts", async (original) => {
   const real = await original<typeof import("../../src/state-machine/apply-command.ts")>();
@@ -26,7 +27,7 @@ vi.mock("../../src/state-machine/apply-command.ts", async (original) => {
 
 const ODD = { ...EVENT, kind: "odd" } as const;
 
-/** The state machine fails the `nth` time that an odd event is applied. */
+/** Makes the state machine throw the `nth` time that an event of kind "odd" is applied. */
 function failAt(nth: number): void {
   defect.outcome = (real, now) => {
     if (now === nth) throw new TypeError("this replica computes another result");
@@ -59,7 +60,10 @@ async function expectEqualRecords(): Promise<void> {
 }
 
 describe("a follower whose state differs from the majority's", () => {
-  /** Nothing comes through to replace its state until `heal` is called. */
+  /**
+   * Makes a follower's state diverge, and blocks the snapshot transfer that would repair it until `heal` is
+   * called.
+   */
   async function differing(): Promise<{ readonly name: string; readonly heal: () => void }> {
     group = await Group.founded({ statesDiffer: true });
     const { platform, time } = group;
@@ -79,7 +83,7 @@ describe("a follower whose state differs from the majority's", () => {
     };
   }
 
-  test("refuses reads with a reason until it has replaced its state by the leader's", async () => {
+  test("rejects reads with state-differs until it has copied the leader's state", async () => {
     const { name, heal } = await differing();
     for (const consistency of ["stale", "linearizable"]) {
       const query = { type: "workers", limit: 1 };
@@ -95,13 +99,13 @@ describe("a follower whose state differs from the majority's", () => {
     await group.time.until("it answers again", 15_000, () => logged("serving requests again").length > 0);
     expect(await group.time.outcome(group.read(name))).toMatchObject({ type: "answer" });
     expect((await observe(name, "health")).result).toMatchObject({ status: "healthy" });
-    // The leader learns it from the answer to its next heartbeat.
+    // The leader learns of the recovery from the next heartbeat response.
     await group.time.pass(100);
     expect((await observe(group.leader, "cluster")).result.warnings).toEqual([]);
     await expectEqualRecords();
   });
 
-  test("replaces its state under load, and no write is refused", async () => {
+  test("repairs its state under load without any write being rejected", async () => {
     const variables = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };
     group = await Group.founded({ variables, statesDiffer: true });
     const refused: ProposeAnswer[] = [];
@@ -116,7 +120,7 @@ describe("a follower whose state differs from the majority's", () => {
     await expectEqualRecords();
   });
 
-  test("does not become the leader, also after a restart", async () => {
+  test("does not become the leader, even after a restart", async () => {
     const { name } = await differing();
     group.platform.instance(name).destroy();
     const read = group.call(name, "/read", { query: { type: "workers", limit: 1 }, consistency: "stale" });
@@ -130,7 +134,7 @@ describe("a follower whose state differs from the majority's", () => {
     expect((await group.apply(EVENT)).outcome).toMatchObject({ type: "event-appended", seq: 3 });
   });
 
-  test("does not lead again after a restart if it was the leader", async () => {
+  test("is not reelected after a restart, even if it was the last leader", async () => {
     // The last leader of an idle group campaigns as soon as it wakes.
     group = await Group.founded({ statesDiffer: true, variables: { SLEEP_AFTER_MS: "1000" } });
     const { leader, platform, time } = group;
@@ -147,7 +151,7 @@ describe("a follower whose state differs from the majority's", () => {
   });
 });
 
-test("a replica without which no leader can be elected replaces its state by that of a follower", async () => {
+test("a diverged replica that is the only electable one repairs its state from a follower", async () => {
   group = await Group.founded({ statesDiffer: true });
   const { platform, time, leader } = group;
   const away = { transfers: true, other: "" };
@@ -161,7 +165,7 @@ test("a replica without which no leader can be elected replaces its state by tha
   await time.until("it is noticed", 2_000, () => logged("state: differs from").length > 0);
   const wrong = NAMES.find((name) => logged("state: differs from")[0]?.includes(`replica=${name}`));
   away.other = group.followers.find((name) => name !== wrong) ?? "";
-  // Of these only the leader and the wrong one know.
+  // Only the leader and the diverged replica receive this entry.
   await group.apply(EVENT);
   await group.fault(leader, "stop");
   away.other = "";
@@ -171,7 +175,7 @@ test("a replica without which no leader can be elected replaces its state by tha
   expect((await group.apply(EVENT)).outcome).toMatchObject({ seq: 4 });
 });
 
-test("a replica that crashes at any step of the replacement ends with the state of the others", async () => {
+test("a diverged replica converges even if it crashes at any step of the repair", async () => {
   group = await Group.founded({ statesDiffer: true });
   const { platform, time } = group;
   const ends = ["aborted", "aborted, unflushed", "killed"] as const;
@@ -186,7 +190,7 @@ test("a replica that crashes at any step of the replacement ends with the state 
     const wrong = NAMES.find((name) => logged("state: differs from")[at - 1]?.includes(`replica=${name}`));
     platform.strike = ({ name }, step) =>
       name === wrong && strike.hits(step) ? ends[at % ends.length] : undefined;
-    // A process that was killed does not start by itself.
+    // Keep sending requests, because a killed process restarts only when it receives one.
     while (answersAgain() < at) {
       void group.propose(EVENT).catch(() => {});
       await time.pass(500);
@@ -214,7 +218,7 @@ test("a leader whose state differs from the majority's transfers leadership and 
   await expectEqualRecords();
 });
 
-test("three replicas with three different states continue, and report the difference", async () => {
+test("if all three replicas diverge, they keep serving requests and report the disagreement", async () => {
   group = await Group.founded({ statesDiffer: true });
   defect.outcome = (real, nth) => ({ ...(real as object), seq: nth * 100 });
   await group.apply(ODD);

@@ -1,4 +1,7 @@
-/** As much of the platform as a replica uses: what platform.ts gives it in this process. */
+/**
+ * Types for the subset of the Durable Objects API that a replica uses. platform.ts implements it for
+ * in-process tests.
+ */
 
 type SqlValue = string | number | null;
 

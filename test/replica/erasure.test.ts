@@ -1,4 +1,7 @@
-/** Erased inputs leave every row of every replica within ten minutes, with the default settings and without a request. */
+/**
+ * Tests that erased inputs are purged from every table of every replica within ten minutes, with default
+ * settings and no further requests.
+ */
 import { afterEach, expect, test } from "vitest";
 import { Store } from "../../src/replica/storage/store.ts";
 import { taskOf } from "../state-machine/machine.ts";
@@ -10,7 +13,7 @@ const WORKER = { worker_id: "w", boot_id: "b", max_concurrent_tasks: 9, circuits
 let group: Group;
 afterEach(() => group.release());
 
-/** The tables of any replica that have this text. */
+/** Returns the names of the tables that contain `text` on any replica. */
 function tablesWith(text: string): readonly string[] {
   const found = NAMES.flatMap((replica) => {
     const { disk } = group.platform.instance(replica);
@@ -40,7 +43,10 @@ async function checkpoint(): Promise<void> {
 const grant = (max: number) =>
   group.apply({ type: "grant-leases", worker_id: "w", boot_id: "b", max, nonce: "" });
 
-/** Leaves copies of waiting and leased tasks in rows that they share with an open one. */
+/**
+ * Submits and leases two tasks with secret inputs. Checkpoints leave copies of them in rows that they share
+ * with a third task, which stays pending.
+ */
 async function leaseSecrets(): Promise<void> {
   await group.apply({ type: "register-worker", worker: WORKER });
   for (const body of [
@@ -66,7 +72,7 @@ test.each([
   ["is killed while it is idle", {}, 30_000],
   ["has free rows in its log", { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" }, 0],
 ])(
-  "inputs of completed tasks go from a group that %s, and open tasks keep theirs",
+  "a cluster that %s purges the inputs of completed tasks, but not those of unfinished ones",
   async (_, variables, killed_ms) => {
     group = await Group.founded({ variables });
     group.platform.alarmLate_ms = 60_000;
@@ -83,7 +89,7 @@ test.each([
   },
 );
 
-test("a replica that was away purges when it is back, and so is a repeated submission purged", async () => {
+test("inputs are also purged from a replica that was offline, and from a duplicate submission", async () => {
   group = await Group.founded();
   await leaseSecrets();
   await complete();
@@ -102,7 +108,7 @@ test("a replica that was away purges when it is back, and so is a repeated submi
   expect(tablesWith("MARKED")).toEqual([]);
 });
 
-test("rows of an interrupted download go with the next purge, but not with a restart", async () => {
+test("rows left by an interrupted snapshot download survive a restart, but not a purge", async () => {
   group = await Group.founded();
   const { disk } = group.platform.instance(group.followers[0]);
   const leaveRows = (): void => {
@@ -121,7 +127,7 @@ test("rows of an interrupted download go with the next purge, but not with a res
   expect(tablesWith("MARKED")).toEqual(["live_1"]);
 });
 
-test("without INPUT_RETENTION an input goes when its task is deleted or too old, and then no alarm is left", async () => {
+test("without INPUT_RETENTION, an input is purged when its task is deleted or ages out, and no alarm remains", async () => {
   group = await Group.founded({ variables: { RETENTION_MS: String(2 * TEN_MINUTES) } });
   for (const task_id of ["deleted", "old"]) {
     await group.apply(submission(task_id, `MARKED ${task_id}`));
@@ -136,7 +142,7 @@ test("without INPUT_RETENTION an input goes when its task is deleted or too old,
   expect(NAMES.flatMap((name) => group.platform.instance(name).disk.alarm ?? [])).toEqual([]);
 });
 
-test("a single replica, which has no heartbeats, deletes old tasks and purges too", async () => {
+test("a single replica deletes old tasks and purges their inputs, even though it has no heartbeat timer", async () => {
   group = new Group({ variables: { REPLICAS: "1", RETENTION_MS: "60000" } });
   group.seen.leader = NAMES[0];
   await group.time.outcome(group.call(group.leader, "/observe", { what: "leadership" }));

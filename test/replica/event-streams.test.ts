@@ -1,4 +1,7 @@
-/** Event streams of one replica: their number and buffers are limited, and they end with a reason. */
+/**
+ * Tests a replica's event streams: the limits on their number and buffers, and the reason that each reports
+ * when it closes.
+ */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type ServerSentEvent, serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { CLIENT_SLOTS_MAX, ClientSlots } from "../../src/replica/events/client-slots.ts";
@@ -53,7 +56,7 @@ const end = (code: string) => ["end", undefined, JSON.stringify({ code, retryabl
 const ephemeral = (n: number) => JSON.stringify({ Ephemeral: { E: { n } } });
 
 describe("a stream", () => {
-  test("of a token that may read only its own events contains no events of others", async () => {
+  test("omits other owners' events if its token may read only its own", async () => {
     const listened = new Listened();
     const ben = { owner: "ben", separate: true } as const;
     const reading = serverSentEvents(listened.open({ by: ben }));
@@ -92,7 +95,7 @@ describe("a stream", () => {
     expect(await take(reading, 1)).toEqual([["message", "2", "2"]]);
   });
 
-  test("sends stored events only after they are synced to disk, and Ephemeral events at once", async () => {
+  test("sends stored events only after they are synced to disk, but Ephemeral events immediately", async () => {
     const listened = new Listened();
     const disk = Promise.withResolvers<void>();
     const reading = serverSentEvents(listened.open());
@@ -115,10 +118,11 @@ describe("a stream", () => {
     expect(decoder.decode((await next).value)).toBe(": heartbeat\n\n");
   });
 
-  test("sets no timer for each event, because workerd never frees one that was cleared", async () => {
+  test("does not set a timer per event, because workerd never frees cleared timers", async () => {
     const listened = new Listened();
     const readings = Array.from({ length: 4 }, () => serverSentEvents(listened.open()));
-    // A spy would put the fake back after this file, and stop the timers of the next one.
+    // Don't use `vi.spyOn` here. Restoring the spy would reinstall the fake timer and break the next test
+    // file.
     const set = vi.fn(setTimeout);
     vi.stubGlobal("setTimeout", set);
     for (let n = 1; n <= 50; n++) {
@@ -131,7 +135,7 @@ describe("a stream", () => {
     expect(set).toHaveBeenCalledTimes(1);
   });
 
-  test("ends with a reason if its client is too slow for Ephemeral events, and other streams continue", async () => {
+  test("closes with subscriber-too-slow if its client falls behind on Ephemeral events, while others continue", async () => {
     const listened = new Listened();
     const slow = serverSentEvents(listened.open());
     const quick = serverSentEvents(listened.open());
@@ -143,14 +147,14 @@ describe("a stream", () => {
     expect(listened.subscribers.streams).toBe(1);
   });
 
-  test("ends if its Ephemeral events exceed a limit in bytes", async () => {
+  test("closes if its buffered Ephemeral events exceed the byte limit", async () => {
     const listened = new Listened();
     const slow = serverSentEvents(listened.open());
     for (let n = 0; n < 10; n++) listened.subscribers.ephemeral([{ text: `"${"x".repeat(100_000)}"` }]);
     expect(await take(slow, 1)).toEqual([end("subscriber-too-slow")]);
   });
 
-  test("ends with a reason if its client is so slow that its next events are already deleted", async () => {
+  test("closes with events-compacted if its client's next events have already been deleted", async () => {
     const listened = new Listened();
     const reading = serverSentEvents(listened.open());
     listened.append(1);
@@ -159,7 +163,7 @@ describe("a stream", () => {
     expect(await take(reading, 2)).toEqual([end("events-compacted")]);
   });
 
-  test("ends when its replica stops, and no new stream opens", async () => {
+  test("closes when its replica stops, after which no new stream can be opened", async () => {
     const listened = new Listened();
     const reading = serverSentEvents(listened.open());
     const waiting = take(reading, 2);
@@ -185,7 +189,7 @@ test("the number of streams is limited, and a stream whose client reads nothing 
   expect(listened.subscribers.streams).toBe(1);
 });
 
-test("a waiting read ends with the next event or after its timeout", async () => {
+test("a long poll returns on the next event or when it times out", async () => {
   const listened = new Listened();
   const woken = listened.subscribers.more(60_000);
   listened.append(1);

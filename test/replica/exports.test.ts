@@ -1,4 +1,4 @@
-/** An export that is read slowly while the inputs in it are proved and erased. */
+/** Tests an export that is read slowly while its tasks complete and their inputs are erased. */
 import { afterEach, expect, test } from "vitest";
 import type { ExportLine } from "../../src/state-machine/index.ts";
 import { Group } from "./harness.ts";
@@ -10,7 +10,7 @@ afterEach(() => group.release());
 
 const inputOf = (nth: number) => ({ text: `${nth}😀`.padEnd(500_000, "é") });
 
-/** Starts an export of so many large tasks, and proves them all before any is read. */
+/** Starts an export of the given number of large tasks, and completes them all before the export is read. */
 async function exportBehind(tasks: number, variables = {}): Promise<Response> {
   group = await Group.founded({ variables: { MEMORY_MB: "1000", ...variables } });
   routed = new Routed(group);
@@ -25,14 +25,14 @@ async function exportBehind(tasks: number, variables = {}): Promise<Response> {
   return response;
 }
 
-/** Rows with inputs that the leader keeps for exports. */
+/** Counts the rows of erased inputs that the leader is retaining for exports. */
 function keptRows(): number {
   const { disk } = group.platform.instance(group.leader);
   if (disk.exec("SELECT 1 FROM sqlite_master WHERE name = 'export_overflow'", []).rows.length === 0) return 0;
   return disk.exec("SELECT 1 FROM export_overflow", []).rows.length;
 }
 
-test("an export has every input, although more were erased meanwhile than memory holds, and leaves no copy", async () => {
+test("an export includes inputs erased after it started, even if they don't fit in memory, and leaves no copies", async () => {
   const response = await exportBehind(22);
   const text = await group.time.outcome(response.text());
   const lines = text
@@ -59,14 +59,14 @@ test.each([
       await routed.observe(group.leader, "health");
     },
   ],
-])("erased inputs that an export has kept are deleted when %s", async (_, end) => {
+])("erased inputs that were retained for an export are deleted when %s", async (_, end) => {
   const response = await exportBehind(11);
   expect(keptRows()).toBeGreaterThan(0);
   await end(response);
   expect(keptRows()).toBe(0);
 });
 
-test("what an export keeps does not make the leader refuse tasks for lack of storage", async () => {
+test("inputs retained for an export do not count toward the storage limit for new tasks", async () => {
   await exportBehind(15, { STORAGE_MB: "80" });
   const limit_bytes = 36_000_000;
   const { disk } = group.platform.instance(group.leader);

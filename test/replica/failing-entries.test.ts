@@ -1,6 +1,6 @@
 /**
- * Entries that the state machine fails to apply. The real one has no known defect, so here it throws for events of the
- * kind `faulty`, after it has changed the state.
+ * Tests log entries that make the state machine throw. The real one has no known bug, so we mock it to throw
+ * on events of kind `faulty`, after it has already changed its state.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { LogEntry } from "../../src/protocol/codec.ts";
@@ -47,7 +47,7 @@ async function metric(name: string, metric: string): Promise<number> {
   return Number(new RegExp(`^${metric}(?:{.*})? (\\S+)$`, "m").exec(result)?.[1]);
 }
 
-/** Waits until all replicas have applied the same log. Their tables must then be equal. */
+/** Lets all replicas catch up, and asserts that their tables are identical. */
 async function expectEqualRecords(): Promise<void> {
   await group.time.pass(2_000);
   const taken = [];
@@ -68,7 +68,7 @@ function expectFailed(answer: ProposeAnswer): void {
 }
 
 describe("a command that the state machine fails to apply", () => {
-  test("returns its log index, changes nothing and stops no replica", async () => {
+  test("returns command-failed with its log index, without changing state or stopping any replica", async () => {
     group = await Group.founded();
     const before = instances();
     expect((await group.apply(EVENT)).outcome).toMatchObject({ seq: 1 });
@@ -81,7 +81,7 @@ describe("a command that the state machine fails to apply", () => {
     expect(reports).toHaveLength(3);
   });
 
-  test("does not stop the other commands of its batch", async () => {
+  test("does not affect the other commands in its batch", async () => {
     group = await Group.founded();
     const bodies = Array.from({ length: 40 }, (_, nth) => (nth % 7 === 3 ? FAULTY : EVENT));
     const answers = await group.time.outcome(Promise.all(bodies.map((body) => group.propose(body))));
@@ -94,7 +94,7 @@ describe("a command that the state machine fails to apply", () => {
     await expectEqualRecords();
   });
 
-  test("does not slow down the replicas when clients repeat it", async () => {
+  test("is rate-limited if clients keep retrying it", async () => {
     group = await Group.founded();
     const answers: ProposeAnswer[] = [];
     for (let nth = 0; nth < 300; nth++) {
@@ -109,7 +109,7 @@ describe("a command that the state machine fails to apply", () => {
     expect(other.outcome).toMatchObject({ code: "task-not-found" });
   });
 
-  test("is skipped by a replica that applies it during its start", async () => {
+  test("is also skipped by a replica that catches up after a restart", async () => {
     group = await Group.founded();
     const [away] = group.followers;
     await group.fault(away, "stop");
@@ -120,7 +120,7 @@ describe("a command that the state machine fails to apply", () => {
     await expectEqualRecords();
   });
 
-  test("is skipped again by replicas that were killed before they had stored this", async () => {
+  test("is skipped again by replicas that were killed before checkpointing past it", async () => {
     group = await Group.founded();
     const { platform } = group;
     await group.apply(EVENT);
@@ -143,7 +143,7 @@ describe("a command that the state machine fails to apply", () => {
     await expectEqualRecords();
   });
 
-  test("does not prevent a replica from catching up by a snapshot", async () => {
+  test("does not prevent a replica from catching up from a snapshot", async () => {
     const variables = { CHECKPOINT_ENTRIES: "20", LOG_TAIL_ENTRIES: "2", MAX_BATCH_ENTRIES: "1" };
     group = await Group.founded({ variables });
     const [away] = group.followers;
@@ -163,7 +163,7 @@ describe("a command that the state machine fails to apply", () => {
   });
 });
 
-test("a failing command of the leader itself is not proposed again at once", async () => {
+test("the leader backs off before retrying a maintenance command that failed", async () => {
   group = await Group.founded();
   defect.strike = ({ type }) => {
     if (type === "advance-tasks") throw new TypeError("this task has no deadline");
@@ -179,7 +179,7 @@ test("a failing command of the leader itself is not proposed again at once", asy
   expect(await metric(group.leader, "troika_entries_failed_total")).toBe(2);
 });
 
-test("a stack overflow in one replica ends that instance and skips no entry", async () => {
+test("a stack overflow on one replica terminates that instance instead of skipping the entry", async () => {
   group = await Group.founded();
   const overflow = (): number => 1 + overflow();
   let times = 0;
@@ -212,7 +212,7 @@ describe("a replica does not skip", () => {
     return applier;
   }
 
-  test("an entry of an unknown version: it must be upgraded", () => {
+  test("an entry with an unknown version, which requires an upgrade", () => {
     const store = new Store(storageOn(new Disk()));
     const later = entry(1, { ...EVENT, id: "1", v: 99 });
     expect(() => applyAll(store, later)).toThrow(UnknownCommand);

@@ -1,4 +1,4 @@
-/** A replica whose storage refuses checkpoints: too large ones, or all of them. */
+/** Tests a replica whose storage fails to write large checkpoints, or any checkpoint at all. */
 import { afterEach, expect, test } from "vitest";
 import { differences, recordsOf } from "../support/records.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
@@ -9,7 +9,10 @@ afterEach(() => group.release());
 const diskOf = (name: string) => group.platform.instance(name).disk;
 const logged = (text: string) => group.logs.filter((line) => line.includes(text));
 
-/** From now on a transaction that writes more than `rows` records fails at this replica. Returns how to lift that. */
+/**
+ * Makes a replica's transactions fail once they insert more than `rows` values into the events table. Returns
+ * a function that removes the limit.
+ */
 function limit(name: string, rows: number): () => void {
   const disk = diskOf(name);
   const { exec, transaction } = disk;
@@ -49,7 +52,7 @@ async function expectEqualRecords(): Promise<void> {
 }
 
 test.each(["leader", "follower"])(
-  "a checkpoint that is too large for the storage of the %s is written in pieces",
+  "a checkpoint that is too large for the %s's storage is written in parts",
   async (role) => {
     group = await Group.founded();
     const name = role === "leader" ? group.leader : group.followers[0];
@@ -66,7 +69,7 @@ test.each(["leader", "follower"])(
   },
 );
 
-test("a replica that fails three times at the same place reports why, and recovers when the cause is gone", async () => {
+test("a replica that fails three times at the same entry reports the error, and recovers once it is fixed", async () => {
   group = await Group.founded();
   const { time, platform } = group;
   const [name] = group.followers;

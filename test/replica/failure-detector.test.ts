@@ -3,7 +3,7 @@ import { FailureDetector } from "../../src/replica/membership/failure-detector.t
 
 const DETECTION_MS = 3_000;
 
-/** What a leader of three sees, with the peers heard at these instants. */
+/** Builds the detector's input for a leader that last heard from its peers at the given times. */
 function leading(now: number, ...heard: readonly number[]) {
   const peers = new Map(heard.map((at, nth) => [`peer-${nth}`, at]));
   return { now, leads: true, peers, leaderlessSince: undefined };
@@ -14,7 +14,7 @@ function leaderless(now: number, since: number | undefined) {
 }
 
 describe("a partition", () => {
-  test("is counted once for each peer from which the leader hears nothing for the whole period", () => {
+  test("is counted once for each peer that the leader has not heard from for the detection period", () => {
     const detector = new FailureDetector(DETECTION_MS);
     detector.update(leading(1_000, 1_000, 1_000));
     detector.update(leading(4_000, 1_000, 3_990));
@@ -34,7 +34,7 @@ describe("a partition", () => {
     expect(detector.detected).toBe(2);
   });
 
-  test("of a new leader's peer is counted from its election on, because followers do not hear from each other", () => {
+  test("is timed from a new leader's election, because followers do not hear from each other", () => {
     const detector = new FailureDetector(DETECTION_MS);
     detector.update(leaderless(50_000, undefined));
     detector.update(leading(50_000, 0, 10));
@@ -69,7 +69,7 @@ describe("a partition", () => {
     expect(detector.update(leading(6_400, 6_400, 0))).toEqual([]);
   });
 
-  test("is not reported as ended when its member was removed", () => {
+  test("is not reported as recovered when the unreachable replica is removed", () => {
     const detector = new FailureDetector(DETECTION_MS);
     detector.update(leading(0, 0, 0));
     expect(detector.update(leading(3_001, 0, 3_000))).toHaveLength(1);

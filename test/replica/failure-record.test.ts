@@ -1,4 +1,4 @@
-/** When a failing replica is restarted at once and when it waits. */
+/** Tests when a failing replica restarts immediately, and when it backs off. */
 import { expect, test } from "vitest";
 import { FailureRecord } from "../../src/replica/storage/failure-record.ts";
 import { Store } from "../../src/replica/storage/store.ts";
@@ -18,12 +18,13 @@ function replica() {
   };
 }
 
-test("after three failures at the same place it waits for a minute before each further attempt", () => {
+test("after three failures without progress, a replica waits a minute before each retry", () => {
   const { clock, fail, reason } = replica();
   fail(7);
   fail(7);
   expect(reason()).toBeUndefined();
-  // The log was applied in other portions.
+  // The index can be lower if the log was applied in different batches. That still counts as the same
+  // failure.
   fail(6);
   expect(reason()).toContain("3 times in a row after log entry 6: Error: SQLITE_IOERR.");
   clock.now += MINUTE_MS;
@@ -32,7 +33,7 @@ test("after three failures at the same place it waits for a minute before each f
   expect(reason()).toContain("4 times");
 });
 
-test("failures at different places or with long pauses are counted separately", () => {
+test("failures at increasing log indexes, or far apart in time, do not trigger the backoff", () => {
   const { clock, fail, reason } = replica();
   for (const index of [5, 6, 7, 8]) fail(index);
   expect(reason()).toBeUndefined();
@@ -43,7 +44,7 @@ test("failures at different places or with long pauses are counted separately", 
   expect(reason()).toBeUndefined();
 });
 
-test("code of another version is started at once", () => {
+test("deploying a different version clears the backoff", () => {
   const { disk, fail, reason } = replica();
   for (let failures = 1; failures <= 3; failures++) fail(7);
   expect(reason()).toBeDefined();

@@ -1,4 +1,7 @@
-/** The time that a task has for transient failures in its last round. */
+/**
+ * Tests how long a failing task may keep retrying transient errors during its last round, in which each
+ * worker gets a final attempt.
+ */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { withExtendedWait } from "../../src/replica/leader/fault-wait.ts";
 import { Members } from "../../src/replica/membership/members.ts";
@@ -8,10 +11,10 @@ import { Group, NAMES, submission } from "./harness.ts";
 const WAIT_MS = 2_000;
 const boot_id = "boot-1";
 
-test("a task survives a lost connection after a long last round, but not endless ones", async () => {
+test("a task survives a transient failure late in its last round, but fails if such failures continue", async () => {
   const group = await Group.founded({ variables: { LEASE_MS: "300000", SLEEP_AFTER_MS: "0" } });
   onTestFinished(() => group.release());
-  // Only a group that still has a member with rules 12 needs the leader's estimate.
+  // The leader extends the wait only while a replica is still on state machine version 12, so simulate that.
   const known = vi.spyOn(Members.prototype, "rules", "get").mockReturnValue(12);
   onTestFinished(() => known.mockRestore());
   for (const name of NAMES) {
@@ -28,7 +31,7 @@ test("a task survives a lost connection after a long last round, but not endless
   }
   await apply(submission(1));
 
-  /** The worker takes the task after `ms`, and fails it. */
+  /** Waits `ms`, has the worker lease and fail the task, and returns the task's new state. */
   async function failAfter(ms: number, worker_id: string, cause: "machine" | "transient") {
     await group.time.pass(ms);
     const { outcome } = await apply({ type: "grant-leases", worker_id, boot_id, max: 1, nonce: "" });
@@ -41,7 +44,7 @@ test("a task survives a lost connection after a long last round, but not endless
   }
 
   await failAfter(0, "small-1", "machine");
-  // This failure begins the last round, and the next one uses up the second wait.
+  // This failure starts the last round. By the next one, `fault_wait_ms` has elapsed a second time.
   await failAfter(WAIT_MS, "small-1", "machine");
   await failAfter(WAIT_MS, "small-2", "machine");
   expect(await failAfter(0, "large", "transient")).toMatchObject({ result: { status: "pending" } });
@@ -54,7 +57,10 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
-/** A task whose last round has just begun, with a wait of one day. Only the worker `large` could prove it. */
+/**
+ * Creates a task whose last round has just started, with a `fault_wait_ms` of one day. Only the worker
+ * `large` could prove it. Returns a function that fails the task again.
+ */
 function lastRound(small: number, deadline_ms?: number, cause: "machine" | "transient" = "machine") {
   const machine = new Machine();
   machine.v = 12;
@@ -75,11 +81,11 @@ function lastRound(small: number, deadline_ms?: number, cause: "machine" | "tran
 }
 
 test.each([2, 12, 50])(
-  "after days of failures on %i small machines, a task survives more lost connections than it records",
+  "after days of failures on %i small machines, a task survives more transient failures than its history holds",
   (small) => {
     const failAfter = lastRound(small);
     for (let nth = 1; nth < small; nth++) failAfter(3 * DAY, `small-${nth}`, "machine");
-    // A gap counts for at most a tenth of the wait, so these count for less than the wait.
+    // Each gap between failures counts as at most a tenth of `fault_wait_ms`, so these don't exhaust it.
     for (const ms of [...Array(7).fill(10 * HOUR), ...Array(120).fill(MINUTE)])
       expect(failAfter(ms, "large", "transient")).toBe("pending");
     let status = "pending";
@@ -88,7 +94,7 @@ test.each([2, 12, 50])(
   },
 );
 
-test("from rules 13 on, the leader writes the configured wait into the log", () => {
+test("since state machine version 13, the leader logs fault_wait_ms without extending it", () => {
   const machine = new Machine();
   for (const worker_id of ["small", "large"]) machine.register(worker_id);
   machine.submit({ task_id: "t" });
@@ -104,23 +110,23 @@ test("from rules 13 on, the leader writes the configured wait into the log", () 
   expect(withExtendedWait(failure, machine.coordinator)).toEqual(failure);
 });
 
-test("a small machine that tries again before a deadline does not use up the time for lost connections", () => {
+test("retries on a small machine before a deadline do not use up the time allowed for transient failures", () => {
   const failAfter = lastRound(1, 129 * DAY);
   for (let ms = 64 * DAY; ms > DAY; ms /= 2) failAfter(ms, "small-0", "machine");
   failAfter(DAY, "small-0", "transient");
   for (let nth = 0; nth < 120; nth++) expect(failAfter(10 * MINUTE, "large", "transient")).toBe("pending");
 });
 
-test("a task that loses every connection on 50 machines ends after twice the wait", () => {
+test("a task with only transient failures on 50 machines fails after twice fault_wait_ms", () => {
   const failAfter = lastRound(49, undefined, "transient");
   for (let hour = 0; hour < 24; hour++) failAfter(HOUR, "small-0", "transient");
   for (let nth = 1; nth < 49; nth++) failAfter(MINUTE, `small-${nth}`, "transient");
   expect(failAfter(MINUTE, "large", "transient")).toBe("failed");
 });
 
-test("a task that has had to forget its small machines still has time for lost connections", () => {
+test("a task whose list of failed workers has overflowed still gets time for transient failures", () => {
   const failAfter = lastRound(999);
-  // These fill the task's list of workers, so that each later one replaces the one before it.
+  // Fill the task's list of failed workers, so that each further worker evicts the previous one.
   for (let nth = 1; nth < 130; nth++) failAfter(0, `small-${nth}`, "transient");
   for (let nth = 990; nth < 999; nth++) failAfter(DAY, `small-${nth}`, "machine");
   for (let nth = 0; nth < 120; nth++) expect(failAfter(10 * MINUTE, "large", "transient")).toBe("pending");

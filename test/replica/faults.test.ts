@@ -1,4 +1,7 @@
-/** A degraded link between a replica and its peers delays and drops messages in both directions until it is healed. */
+/**
+ * Tests the `degrade` fault, which delays and drops messages between a replica and its peers, in both
+ * directions, until it is healed.
+ */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { FaultState } from "../../src/replica/storage/store.ts";
 import { EVENT, Group } from "./harness.ts";
@@ -13,7 +16,7 @@ beforeEach(async () => {
 });
 afterEach(() => group.release());
 
-/** How long a write takes. */
+/** Performs a write, and returns its latency in milliseconds. */
 async function write(): Promise<number> {
   const { time } = group;
   const from = time.now;
@@ -31,7 +34,7 @@ describe("a degraded replica", () => {
     await group.fault(other, "stop");
     const quick = await write();
     await group.fault(one, "degrade", { delay_ms: DELAY_MS });
-    // The majority needs it: there and back again.
+    // The degraded replica is needed for quorum, so a write incurs the delay in both directions.
     expect(await write()).toBeGreaterThanOrEqual(2 * DELAY_MS);
     expect(await write()).toBeLessThan(quick + 2 * DELAY_MS + 20);
     const from = group.time.now;
@@ -41,7 +44,7 @@ describe("a degraded replica", () => {
     expect(await write()).toBeLessThanOrEqual(quick + LATENCY_MS);
   });
 
-  test("delays no writes while the others are a majority, and still counts as reachable", async () => {
+  test("does not delay writes or cause an election while the other replicas form a quorum", async () => {
     const [one] = group.followers;
     const { term } = group.seen;
     const quick = await write();
@@ -56,7 +59,7 @@ describe("a degraded replica", () => {
     expect(applied_index).toBeGreaterThan(100);
   });
 
-  test("that drops all messages is partitioned, as leader or follower, and recovers when it is healed", async () => {
+  test("is replaced as leader if it drops all messages, and catches up once it is healed", async () => {
     const { leader, time } = group;
     const { term } = group.seen;
     await group.fault(leader, "degrade", { drop_rate: 1 });
@@ -72,7 +75,7 @@ describe("a degraded replica", () => {
     expect(result.applied_index).toBeGreaterThanOrEqual(index);
   });
 
-  test("is still degraded after a restart, and a new fault replaces all its values", async () => {
+  test("stays degraded after a restart, and a new degrade fault replaces all earlier settings", async () => {
     const [one] = group.followers;
     await group.fault(one, "degrade", { delay_ms: DELAY_MS, drop_rate: 0.5 });
     group.platform.instance(one).destroy();

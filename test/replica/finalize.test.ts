@@ -1,4 +1,7 @@
-/** New rules begin only on the operator's command, unless the group was founded with them. `test/upgrade` runs real older code. */
+/**
+ * Tests that the newest state machine version takes effect only when an operator finalizes the upgrade,
+ * unless the cluster was bootstrapped with it. `test/upgrade` runs actual older releases.
+ */
 import { afterEach, expect, test } from "vitest";
 import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
 import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
@@ -23,7 +26,9 @@ async function restart(name: string): Promise<void> {
   await group.time.pass(1_500);
 }
 
-/** The founding says that older code has made it. */
+/**
+ * Simulates an upgraded cluster by editing its bootstrap record to specify an older state machine version.
+ */
 async function upgradedFrom(rules: number): Promise<void> {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "0" } });
   for (const name of NAMES) {
@@ -34,11 +39,11 @@ async function upgradedFrom(rules: number): Promise<void> {
   await group.time.pass(1_500);
 }
 
-test("the rules that apply automatically are the last released ones before the newest", () => {
+test("AUTOMATIC_RULES is the last released state machine version before the current one", () => {
   expect(AUTOMATIC_RULES).toBe(RELEASES.findLast(({ rules }) => rules < RULES_VERSION)?.rules);
 });
 
-test("a new group uses the newest rules, and has nothing to finalize", async () => {
+test("a new cluster uses the newest state machine version, and has nothing to finalize", async () => {
   group = await Group.founded();
   expect(await warnings()).toBe("");
   await write(1);
@@ -46,25 +51,28 @@ test("a new group uses the newest rules, and has nothing to finalize", async () 
   expect(await finalize()).toEqual({ type: "finalized", rules: RULES_VERSION });
 });
 
-test.each([5, AUTOMATIC_RULES])("a group founded with rules %i waits for the operator", async (rules) => {
-  await upgradedFrom(rules);
-  expect(await write(1)).toMatchObject({ type: "applied" });
-  expect(await write(RULES_VERSION)).toMatchObject({
-    code: "upgrade-pending",
-    detail: expect.stringContaining("troika cluster finalize"),
-  });
-  expect(await inForce()).toBe(AUTOMATIC_RULES);
-  expect(await warnings()).toContain("troika cluster finalize");
+test.each([5, AUTOMATIC_RULES])(
+  "a cluster bootstrapped with version %i uses the newest version only after finalizing",
+  async (rules) => {
+    await upgradedFrom(rules);
+    expect(await write(1)).toMatchObject({ type: "applied" });
+    expect(await write(RULES_VERSION)).toMatchObject({
+      code: "upgrade-pending",
+      detail: expect.stringContaining("troika cluster finalize"),
+    });
+    expect(await inForce()).toBe(AUTOMATIC_RULES);
+    expect(await warnings()).toContain("troika cluster finalize");
 
-  expect(await finalize()).toEqual({ type: "finalized", rules: RULES_VERSION });
-  expect(await finalize()).toEqual({ type: "finalized", rules: RULES_VERSION });
-  expect(await inForce()).toBe(RULES_VERSION);
-  for (const name of NAMES) await restart(name);
-  expect(await write(RULES_VERSION)).toMatchObject({ type: "applied" });
-  expect(await warnings()).toBe("");
-});
+    expect(await finalize()).toEqual({ type: "finalized", rules: RULES_VERSION });
+    expect(await finalize()).toEqual({ type: "finalized", rules: RULES_VERSION });
+    expect(await inForce()).toBe(RULES_VERSION);
+    for (const name of NAMES) await restart(name);
+    expect(await write(RULES_VERSION)).toMatchObject({ type: "applied" });
+    expect(await warnings()).toBe("");
+  },
+);
 
-test("a silent member keeps the upgrade from being finalized, although it had the new rules", async () => {
+test("an unreachable replica blocks finalizing, even if it supported the new version earlier", async () => {
   await upgradedFrom(AUTOMATIC_RULES);
   const [away] = group.followers;
   group.platform.fate = ({ from, to }) => (from.name === away || to === away ? "lost" : "arrives");
@@ -76,7 +84,7 @@ test("a silent member keeps the upgrade from being finalized, although it had th
   expect(await inForce()).toBe(AUTOMATIC_RULES);
 });
 
-test("a member that has lost its storage must be replaced first", async () => {
+test("a replica that has lost its storage blocks finalizing", async () => {
   await upgradedFrom(AUTOMATIC_RULES);
   const [lost] = group.followers;
   group.platform.instance(lost).disk.exec("DELETE FROM state", []);

@@ -1,4 +1,4 @@
-/** Workers without a free slot cost the leader's events nothing. */
+/** Tests that the leader's work notifier spends no time on workers that have no free slot. */
 import { expect, test, vi } from "vitest";
 import { WORK, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
 import { Machine } from "../state-machine/machine.ts";
@@ -6,7 +6,7 @@ import { Machine } from "../state-machine/machine.ts";
 test.each([
   ["was not notified", false],
   ["was notified while its grant was under way", true],
-])("an event does not examine a full worker that %s, until it has a free slot", (_, is_notified) => {
+])("the notifier skips a fully occupied worker that %s, until it has a free slot", (_, is_notified) => {
   const machine = new Machine();
   const notifier = new WorkNotifier(() => undefined);
   const notify = () => notifier.notify(machine.coordinator, machine.time);

@@ -1,4 +1,7 @@
-/** A retry opens the ancestors of a task in slices, which the leader proposes itself. */
+/**
+ * Tests retrying a task with many ancestors, which the leader reopens in slices by proposing follow-up
+ * commands.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import { putCircuit, taskOf } from "../state-machine/machine.ts";
 import { Group } from "./harness.ts";
@@ -8,7 +11,7 @@ const CHAIN = 800;
 test.each([
   [100, { status: "failed", error: expect.stringContaining("the backlog is full") }],
   [CHAIN, { status: "blocked" }],
-])("with a backlog of at most %i, the retry of a long chain ends as %j", async (limit, expected) => {
+])("with MAX_BACKLOG=%i, retrying the last task of a long chain results in %j", async (limit, expected) => {
   const group = await Group.founded({ variables: { MAX_BACKLOG: String(limit) } });
   onTestFinished(() => group.release());
   await group.apply(putCircuit("c"));

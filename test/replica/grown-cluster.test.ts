@@ -1,10 +1,16 @@
-/** A cluster grows and gets another leader while the router of its first host is still handling a request. */
+/**
+ * Tests a race in which a single-server cluster grows and elects a new leader while the first host's router
+ * is still handling a request.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import { answer } from "../router/answer.ts";
 import { applied, fakeGroup } from "../router/fake-group.ts";
 import { Group } from "./harness.ts";
 
-/** Returns what a router proposes for an external circuit after it has heard that its host is the only member. */
+/**
+ * Returns the proposal with which a router registers an external circuit, while it believes that its host is
+ * the only replica.
+ */
 async function proposalOf(store: Record<string, string>) {
   const fake = fakeGroup();
   fake.behave("coordinator-1", ({ path }) =>
@@ -23,7 +29,7 @@ async function proposalOf(store: Record<string, string>) {
   return fake.calls.at(-1)?.body as object;
 }
 
-test("a new leader refuses a circuit whose results would go to the first host's disk", async () => {
+test("a new leader rejects a circuit whose results would be stored on the first host's disk", async () => {
   const forDisk = await proposalOf({ DISK_STORE: "http://127.0.0.1:1#secret" });
   const keys = { S3_ACCESS_KEY_ID: "a", S3_SECRET_ACCESS_KEY: "b" };
   const forBucket = await proposalOf({ S3_URL: "http://127.0.0.1:1/b", ...keys });

@@ -1,10 +1,12 @@
 /**
- * A whole group in this process: real replicas, from the Durable Object down, over SQLite, in virtual time.
+ * Runs a whole cluster in the test process. The replicas are the real Durable Object class, backed by SQLite
+ * and running in virtual time.
  *
- * What tests with it prove: what a replica says to whom, in which order, in which event, and what it has written by
- * then, under losses, delays, stalls and superseded instances that are chosen exactly and come back the same each time.
- * What they do not prove: that workerd keeps the rules that platform.ts lays down, that real storage is durable, and
- * what anything costs. The tests on real workerd are in test/cluster.
+ * Tests can check which messages a replica sends, in what order and in which event, and what it has written
+ * by then. Message loss, delays, stalls and superseded instances are precisely controlled and reproducible.
+ *
+ * These tests can't show that workerd behaves as platform.ts assumes, that real storage is durable, or what
+ * anything costs. The tests in test/cluster run on real workerd.
  */
 import { vi } from "vitest";
 import type { PeerMessage } from "../../src/protocol/codec.ts";
@@ -40,20 +42,23 @@ export const NAMES = ["coordinator-1", "coordinator-2", "coordinator-3"] as cons
 export interface GroupOptions {
   readonly seed?: number;
   readonly flush_ms?: number;
-  /** Variables as in `wrangler.toml`. */
+  /** Settings, as they would appear in `wrangler.toml`. */
   readonly variables?: Readonly<Record<string, string>>;
-  /** The test makes replicas' states differ. In all others that is a failure. */
+  /** Set this if the test makes replicas diverge on purpose. Otherwise, divergence fails the test. */
   readonly statesDiffer?: boolean;
-  /** As in a local cluster. On the platform, each replica has a thread of its own. */
+  /** Whether the replicas share a thread, as in a local cluster. On Cloudflare, each has its own. */
   readonly sharedThread?: boolean;
-  /** With the rules that only Cloudflare has: see platform.ts. */
+  /** Also emulates the limits that exist only on Cloudflare. See platform.ts. */
   readonly production?: boolean;
   readonly round_trip_ms?: number;
-  /** Each replica takes itself for the only one of a host. They still call each other through stubs. */
+  /**
+   * Configures each replica as if it ran on its own self-hosted machine. They still communicate through
+   * stubs.
+   */
   readonly onHosts?: boolean;
 }
 
-/** A command as the router makes it. */
+/** A command without its version and ID, which the harness adds. */
 export type Body = Command extends infer Known
   ? Known extends Command
     ? Omit<Known, "v" | "id">
@@ -80,7 +85,7 @@ export function submission(number: number): Body {
   };
 }
 
-/** What messages show about a group, observed without affecting it. */
+/** The cluster's state, as inferred by passively observing its Raft messages. */
 interface Seen {
   /** The highest term of any message except pre-vote requests. */
   term: number;
@@ -137,7 +142,7 @@ export class Group {
     };
   }
 
-  /** A group that is founded and has a leader that can commit. */
+  /** Bootstraps a cluster, and waits until its leader has committed an entry. */
   static async founded(options: GroupOptions = {}): Promise<Group> {
     const group = new Group(options);
     for (const name of NAMES) await group.time.outcome(group.call(name, "/observe", { what: "leadership" }));
@@ -164,7 +169,7 @@ export class Group {
     return [one, other];
   }
 
-  /** What the router does. */
+  /** Calls a replica as the router would, and parses the response. */
   async call<Result>(name: string, path: string, body: unknown): Promise<Result> {
     const text = await this.platform.ask(name, path, JSON.stringify(body));
     if (text === undefined) throw new Error(`${name} does not hear its peers`);
@@ -180,7 +185,9 @@ export class Group {
     return this.call(this.leader, "/propose", { command });
   }
 
-  /** Proposes and lets time pass until it is answered; throws unless the command was applied. */
+  /**
+   * Proposes a command, and advances time until the response arrives. Throws unless the command was applied.
+   */
   async apply(body: Body): Promise<Extract<ProposeAnswer, { type: "applied" }>> {
     const answer = await this.time.outcome(this.propose(body));
     if (answer.type !== "applied") throw new Error(`${body.type}: ${JSON.stringify(answer)}`);
@@ -191,7 +198,7 @@ export class Group {
     return this.call(this.leader, "/pull", { command_id: `pull-${++this.#commands}`, ...pull });
   }
 
-  /** A linearizable read at this replica; `applied_index` says what it was read from. */
+  /** Performs a linearizable read at a replica. The response's `applied_index` shows which state it saw. */
   read(name: string): Promise<Answer | Declined> {
     return this.call(name, "/read", { query: { type: "workers", limit: 1 }, consistency: "linearizable" });
   }
@@ -200,7 +207,10 @@ export class Group {
     return this.time.outcome(this.call(name, "/fault", { action, ...degree }));
   }
 
-  /** Lets a long time pass on hosts. While the group is idle it skips to the next alarm, and so leaves out the checks of the links. */
+  /**
+   * Fast-forwards a self-hosted cluster. While it is idle, we skip ahead to the next alarm instead of
+   * simulating its periodic link checks.
+   */
   async passQuickly(ms: number): Promise<void> {
     const { time, platform } = this;
     const end = time.now + ms;
@@ -215,18 +225,21 @@ export class Group {
     }
   }
 
-  /** `clients` that each propose, wait for the answer and propose again, until the returned function is called. */
+  /**
+   * Starts `clients` concurrent clients that each propose one command after another. Returns a function that
+   * stops them.
+   */
   load(clients: number, answered: (answer: ProposeAnswer) => void = () => {}): () => void {
     let going = true;
     const client = async () => {
       while (going) {
-        // Like the router it gives up on an answer that an instance took with it when it was destroyed.
+        // Time out as the router does, because a destroyed instance never responds.
         const answer = await Promise.race([
           this.propose(EVENT).catch((): ProposeAnswer => ({ type: "stopped" })),
           new Promise<ProposeAnswer>((resolve) => setTimeout(() => resolve({ type: "stopped" }), 1_000)),
         ]);
         answered(answer);
-        // As the router does: it retries after a pause, and possibly at another replica.
+        // Like the router, retry after a delay, possibly at another replica.
         if (answer.type !== "applied") await new Promise((resolve) => setTimeout(resolve, 5));
       }
     };
@@ -248,7 +261,9 @@ export class Group {
   }
 }
 
-/** Rows of a replica's log, oldest first, with the size of each in bytes; not those that were cut away. */
+/**
+ * Returns the rows of a replica's log with their sizes in bytes, oldest first. Compacted rows are excluded.
+ */
 export function rowsOf(disk: Disk): readonly { first: number; last: number; bytes: number }[] {
   const start = "SELECT json_extract(body, '$.\"index\"') FROM state WHERE key = 'log_start'";
   const query = `SELECT first, last, length(CAST(body AS BLOB)) AS bytes FROM log WHERE last > ifnull((${start}), 0) ORDER BY first`;

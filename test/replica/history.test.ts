@@ -1,4 +1,7 @@
-/** Every replica has the same history of the group's work, after checkpoints, restarts, a snapshot and a change of leader. */
+/**
+ * Tests that all replicas report the same work history after checkpoints, restarts, a snapshot and a leader
+ * change.
+ */
 import { afterEach, expect, test } from "vitest";
 import type { Answer, Declined } from "../../src/protocol/rpc.ts";
 import type { QueryAnswers } from "../../src/state-machine/index.ts";
@@ -22,7 +25,7 @@ async function historyAt(name: string, to: number): Promise<QueryAnswers["histor
   return answer.result;
 }
 
-/** One task after the other, each submitted, granted and completed 700 ms later. */
+/** Submits and leases TASKS tasks in sequence, completing each after 700 ms. */
 async function prove(from: number): Promise<void> {
   const worker = { ...WORKER, max_concurrent_tasks: 2, circuits: ["merkle"], labels: {} };
   await group.apply({ type: "register-worker", worker });
@@ -48,7 +51,7 @@ function totals({ circuits }: QueryAnswers["history"]) {
   };
 }
 
-test("the history is the same everywhere", async () => {
+test("all replicas report the same work history after a snapshot, a failover and restarts", async () => {
   const variables = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", SLEEP_AFTER_MS: "0" };
   group = await Group.founded({ variables });
   await prove(0);
@@ -81,7 +84,7 @@ test("the history is the same everywhere", async () => {
     submitted: 2 * TASKS,
     completed: 2 * TASKS,
     waiting: upTo(100),
-    // The commit of the completion adds a moment to the 700 ms.
+    // Committing takes a little time on top of the 700 ms, so the tasks fall into the 800 ms bucket.
     proving: upTo(800),
   });
   expect(first.circuits[0]?.submitted.filter((count) => count > 0).length).toBeGreaterThan(1);

@@ -1,4 +1,7 @@
-/** What a host concludes from the answers of other hosts, in orders that real processes show only by chance. */
+/**
+ * Tests how a host determines its identity and its peers' addresses, with message orderings that are hard to
+ * reproduce with real processes.
+ */
 import { expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { idOf } from "../../src/protocol/replica-id.ts";
@@ -33,7 +36,7 @@ test.each([
   expect(identity.declined.code).toBe(code);
 });
 
-test("a call from a cluster with another id does not make a marked host found its own", async () => {
+test("a call from a cluster with a different ID does not make a host that lost its storage bootstrap again", async () => {
   const name = "coordinator-1";
   const identity = markedHost(name);
   await identity.discoverPeers();
@@ -43,7 +46,7 @@ test("a call from a cluster with another id does not make a marked host found it
   expect(identity.declined.code).toBe("storage-lost");
 });
 
-test("a member that has only paused keeps its recorded address, although an older one works too", async () => {
+test("a replica's configured address replaces its recorded one only if the recorded one stops working", async () => {
   const introduction = { v: 2, name: "coordinator-2", incarnation: "b" };
   const member = idOf(introduction);
   const [configured, recorded] = ["https://old.example", "https://new.example"];

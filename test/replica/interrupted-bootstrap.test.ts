@@ -1,5 +1,5 @@
 /**
- * An interrupted bootstrap, and replicas that must not join. The decisions themselves are tested in bootstrap.test.ts.
+ * Tests interrupted bootstraps, and replicas that must not join. bootstrap.test.ts covers the decision logic.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { Fault } from "../../src/protocol/rpc.ts";
@@ -7,7 +7,7 @@ import { Group, NAMES } from "./harness.ts";
 import type { Call } from "./platform.ts";
 
 const [FOUNDER, , LAST] = NAMES;
-/** As the profile has it. */
+/** The bootstrap retry interval of the default profile. */
 const RETRY_MS = 500;
 let group: Group;
 let calls: Call[];
@@ -38,9 +38,9 @@ describe("a bootstrap that is interrupted", () => {
       [20, 2000],
       [300, 900],
     ] as const) {
-      test(`by ${interrupt} after ${after} ms continues by itself after ${resume}, ${before} ms later`, async () => {
+      test(`by ${interrupt} after ${after} ms resumes automatically on ${resume} ${before} ms later`, async () => {
         const { platform, time } = group;
-        // The others do not answer at first, and slowly then.
+        // The other replicas are unreachable at first, and then slow.
         platform.latency = () => 40;
         platform.fate = () => (time.now < silentUntil ? "lost" : "arrives");
         const silentUntil = time.now + (after > 100 ? after : 0);
@@ -57,7 +57,7 @@ describe("a bootstrap that is interrupted", () => {
   }
 });
 
-test("a replica that is stopped while it receives the founding message stays stopped", async () => {
+test("a replica that is stopped while receiving the bootstrap record stays stopped", async () => {
   const { platform, time } = group;
   platform.fate = (call) => (call.path === "/peer/found" && call.to === LAST ? "lost" : "arrives");
   await look(FOUNDER);
@@ -65,7 +65,7 @@ test("a replica that is stopped while it receives the founding message stays sto
   const told = calls.find(({ path, to }) => path === "/peer/found" && to === LAST);
   platform.fate = (call) => (call.to === LAST ? "lost" : "arrives");
 
-  // The message is still on its way when the operator's request comes.
+  // Delay the message, so that it is still in flight when the stop request arrives.
   await group.fault(LAST, "degrade", { delay_ms: 100 });
   const telling = platform.ask(LAST, "/peer/found", told?.text ?? "");
   await time.pass(50);
@@ -82,7 +82,7 @@ test("a replica that is stopped while it receives the founding message stays sto
   expect(await look(LAST)).toMatchObject({ result: { status: "healthy" } });
 });
 
-test("the first replica, after losing its storage, stops sending requests once it knows of the loss", async () => {
+test("the first replica stops calling its peers once it learns that it has lost its storage", async () => {
   const { platform, time } = group;
   await look(FOUNDER);
   await time.until("a leader", 10_000, () =>
@@ -97,7 +97,7 @@ test("the first replica, after losing its storage, stops sending requests once i
   expect(callsOf(FOUNDER)).toEqual([]);
 });
 
-test("a replica that has lost its storage is told so once by each of the others, and then receives hardly any requests", async () => {
+test("peers stop notifying a replica that knows it has lost its storage, and rarely call it afterward", async () => {
   const { platform, time } = group;
   await look(FOUNDER);
   await time.until("a first leader", 10_000, () => group.seen.commit > 0);
@@ -108,7 +108,7 @@ test("a replica that has lost its storage is told so once by each of the others,
   await time.pass(20_000);
   const toLost = calls.filter(({ to }) => to === lost);
   expect(toLost.filter(({ path }) => path === "/peer/found")).toEqual([]);
-  // It is another replica by now: the one that the group knows will not answer any more.
+  // The replica has a new incarnation, so its peers know that the old one will never respond.
   expect(toLost.length).toBeLessThan(6);
   expect(callsOf(lost)).toEqual([]);
   expect(await look(lost)).toMatchObject({
@@ -116,7 +116,7 @@ test("a replica that has lost its storage is told so once by each of the others,
   });
 });
 
-test("an added replica that has lost its storage keeps reporting the loss, also if it was querying the others at that time", async () => {
+test("an added replica keeps reporting lost storage, even if it learned of the loss during peer discovery", async () => {
   const { platform, time } = group;
   await look(FOUNDER);
   await time.until("the founding", 2000, founded);
@@ -131,7 +131,7 @@ test("an added replica that has lost its storage keeps reporting the loss, also 
   expect(await look(added)).toMatchObject({ result: { reason: expect.stringContaining("storage lost") } });
 });
 
-test("a blank replica that was unreachable during bootstrap joins once it is reachable, and is not contacted too often until then", async () => {
+test("a replica that missed the bootstrap is retried at a limited rate, and joins once it is reachable", async () => {
   const { platform, time } = group;
   platform.fate = ({ from, path, to }) => {
     const told = (to === LAST && path === "/peer/found") || (from.name === LAST && path === "/peer/hello");

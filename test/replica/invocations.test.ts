@@ -7,7 +7,7 @@ afterEach(() => group.release());
 
 const most = () => Math.max(...group.platform.invocations.map(({ subrequests }) => subrequests));
 
-describe("no invocation makes more than a bounded number of subrequests", () => {
+describe("the number of subrequests per invocation is bounded", () => {
   test("under constant load", async () => {
     group = await Group.founded();
     const calls = () => group.platform.invocations.reduce((sum, { subrequests }) => sum + subrequests, 0);
@@ -20,7 +20,9 @@ describe("no invocation makes more than a bounded number of subrequests", () => 
   });
 
   const LIMIT = 40;
-  /** A leader that waits up to a second for a requested event continues to send heartbeats. */
+  /**
+   * Allows for the heartbeats that a leader keeps sending while it waits up to a second for a new invocation.
+   */
   const MEANWHILE = 2 * Math.ceil(1000 / 75);
   const variables = {
     INVOCATION_SUBREQUESTS: String(LIMIT),
@@ -60,7 +62,8 @@ describe("no invocation makes more than a bounded number of subrequests", () => 
       const lost = group.followers[which];
       group.platform.fate = ({ to }) => (to === lost ? "lost" : "arrives");
       await group.time.pass(20_000);
-      // The lost replica queries both others once in each election timeout. A leader would have sent 500 messages.
+      // The unreachable replica calls both peers once per election timeout. A leader's heartbeats would be
+      // 500 calls.
       const campaigns = 2 * Math.ceil(20_000 / 300);
       expect(most()).toBeLessThanOrEqual(Math.max(LIMIT + 2 * MEANWHILE, campaigns));
     });
@@ -74,7 +77,7 @@ describe("no invocation makes more than a bounded number of subrequests", () => 
   }
 });
 
-test("calls between replicas stay within the limit of nesting through minutes without clients", async () => {
+test("call depth between replicas does not grow during a minute without clients", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "0", INVOCATION_MS: "1000" } });
   const { leader } = group;
   await group.time.pass(60_000);
@@ -85,7 +88,7 @@ test("calls between replicas stay within the limit of nesting through minutes wi
   );
 });
 
-test("a group under load clears no timer, because workerd would never free it", async () => {
+test("a cluster under load never clears a timer, because workerd would leak it", async () => {
   group = await Group.founded();
   const before = group.time.timersCleared;
   const stop = group.load(2);
@@ -132,7 +135,7 @@ describe("a leader without requests runs its timer only for heartbeats", () => {
     expect(await timersPerSecond()).toBeLessThan(40);
   });
 
-  test("while a pull of a fully occupied worker waits and a delayed task is due", async () => {
+  test("while a fully occupied worker is long-polling and a delayed task is due", async () => {
     group = await Group.founded();
     await group.apply({
       type: "register-worker",

@@ -1,4 +1,4 @@
-/** What a leader does while retries are kept for other workers than those that wait for tasks. */
+/** Tests the leader's behavior while a task's retry is reserved for a worker that isn't polling. */
 import { afterEach, expect, test, vi } from "vitest";
 import { Pulls } from "../../src/replica/leader/pulls.ts";
 import { WORK } from "../../src/replica/leader/work-notifications.ts";
@@ -12,7 +12,7 @@ afterEach(() => {
   group = undefined;
 });
 
-test("each waiting worker is considered once with an event, and not again and again", () => {
+test("the leader checks each waiting worker only once per event", () => {
   const machine = new Machine();
   machine.register("busy", { slots: 1 });
   machine.submit({ task_id: "long" });
@@ -41,7 +41,7 @@ test("each waiting worker is considered once with an event, and not again and ag
   expect(considered).toHaveBeenCalledTimes(workers.length);
 });
 
-test("the group stays awake until a retry that was kept for an absent worker can go to the one that waits on a socket", async () => {
+test("the cluster stays awake until a retry reserved for an absent worker can go to a connected one", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "5000" } });
   const present = { worker_id: "present", boot_id: "b" };
   for (const worker_id of ["present", "absent"]) {

@@ -1,4 +1,4 @@
-/** The leader does not read more inputs at once than its memory holds. */
+/** Tests that the leader limits how many large inputs it loads into memory at a time. */
 import { expect, onTestFinished, test } from "vitest";
 import { taskOf } from "../state-machine/machine.ts";
 import { Group } from "./harness.ts";
@@ -25,7 +25,7 @@ test("many waiting workers all get large inputs, a few at a time", async () => {
   expect(disk.exec("SELECT 1 FROM log WHERE first > ?", [index]).rows).toHaveLength(ids.length);
 });
 
-test("proofs that arrive together are all accepted, and get further tasks only as memory allows", async () => {
+test("concurrent completions are all accepted, but return next tasks only as memory allows", async () => {
   const group = await Group.founded();
   onTestFinished(() => group.release());
   const worker = { worker_id: "a", boot_id: "b" };

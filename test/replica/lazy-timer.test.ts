@@ -14,7 +14,7 @@ test.each([
   [10, 2_500],
   [2_500, 10],
   [500, 495],
-])("a deadline in %i ms is replaced by one in %i ms", (first_ms, second_ms) => {
+])("a timer set for %i ms and then reset to %i ms fires once, at the new deadline", (first_ms, second_ms) => {
   timer.set(first_ms);
   vi.advanceTimersByTime(5);
   timer.set(second_ms);
@@ -22,14 +22,14 @@ test.each([
   expect([fired, timer.isSet]).toEqual([[5 + second_ms], false]);
 });
 
-test("a stopped timer does not run, and leaves nothing after a slice", () => {
+test("a stopped timer does not fire, and leaves no runtime timer after SLICE_MS", () => {
   timer.set(600_000);
   timer.stop();
   vi.advanceTimersByTime(SLICE_MS);
   expect([fired, vi.getTimerCount()]).toEqual([[], 0]);
 });
 
-test("short and long deadlines in turn share the timers of the runtime", () => {
+test("alternating short and long deadlines do not accumulate runtime timers", () => {
   for (let turn = 0; turn < 500; turn++) {
     timer.set(60_000);
     timer.set(1);
@@ -38,15 +38,18 @@ test("short and long deadlines in turn share the timers of the runtime", () => {
   expect([fired.length, vi.getTimerCount()]).toEqual([500, 1]);
 });
 
-test.each([3_600_000, -3_600_000])("a clock step of %i ms moves a deadline by a slice at most", (step_ms) => {
-  timer.set(30_000);
-  vi.setSystemTime(step_ms);
-  vi.runAllTimers();
-  expect(fired).toHaveLength(1);
-  expect(Math.abs((fired[0] ?? 0) - 30_000)).toBeLessThanOrEqual(SLICE_MS);
-});
+test.each([3_600_000, -3_600_000])(
+  "a clock jump of %i ms shifts a deadline by at most SLICE_MS",
+  (step_ms) => {
+    timer.set(30_000);
+    vi.setSystemTime(step_ms);
+    vi.runAllTimers();
+    expect(fired).toHaveLength(1);
+    expect(Math.abs((fired[0] ?? 0) - 30_000)).toBeLessThanOrEqual(SLICE_MS);
+  },
+);
 
-test("a deadline that is set just after the clock was set back does not end at once", () => {
+test("a timer that is set just after the clock jumps back does not fire early", () => {
   timer.set(600_000);
   vi.setSystemTime(-3_600_000);
   timer.set(600_000);

@@ -1,14 +1,17 @@
-/** When a leader stays and when it is replaced, with lost messages and suspended replicas. */
+/** Tests when lost messages and suspended replicas cause a leader change, and when they must not. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { decodeBatch } from "../../src/protocol/codec.ts";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
-/** The longest wait for a leader, and one more election should the first one end in a draw. */
+/** The longest election timeout, plus a second one in case of a split vote. */
 const REPLACED_WITHIN_MS = 600 + 600;
 const STALLS_MS = [160, 250, 320, 500, 2000];
-/** One way between replicas, so far that a heartbeat which is sent as soon as its leader runs again is still late. */
+/**
+ * The one-way latency between replicas. It is high enough that a heartbeat is late even if the leader sends
+ * it as soon as it resumes.
+ */
 const FAR_MS = 30;
-/** So that stalls begin everywhere between two heartbeats. */
+/** Varying delays, so that stalls start at every point of the heartbeat interval. */
 const PHASES_MS = Array.from({ length: 25 }, (_, phase) => 400 + 3 * phase);
 
 let group: Group;
@@ -28,8 +31,8 @@ async function replaced(): Promise<number> {
   return took;
 }
 
-describe("a connection that fails briefly", () => {
-  test("40 ms without network under load cause no election and delay writes by less than 100 ms more", async () => {
+describe("a brief network outage", () => {
+  test("of 40 ms under load causes no election, and stalls writes for less than 140 ms", async () => {
     const { time, platform, seen } = group;
     const { term } = seen;
     let last = time.now;
@@ -40,7 +43,7 @@ describe("a connection that fails briefly", () => {
     });
     await time.pass(100);
     for (let hiccup = 0; hiccup < 3; hiccup++) {
-      // Also what is under way is cut off.
+      // Drop the responses to in-flight calls too.
       platform.fate = () => "lost";
       platform.fateOfAnswer = () => "lost";
       await time.pass(40);
@@ -53,7 +56,7 @@ describe("a connection that fails briefly", () => {
     expect(longest).toBeLessThan(40 + 100);
   });
 
-  test("a leader that is cut off for 200 ms stays: lost calls do not mean that it is gone", async () => {
+  test("that isolates the leader for 200 ms causes no election", async () => {
     const { time, platform, seen, leader } = group;
     const { term } = seen;
     const stop = group.load(1);
@@ -67,7 +70,7 @@ describe("a connection that fails briefly", () => {
     expect(seen.term).toBe(term);
   });
 
-  test("calls that fail together count as one failure", async () => {
+  test("that fails several calls at once does not mark the peer as unreachable", async () => {
     const { time, platform, logs } = group;
     platform.latency = () => 5;
     const stop = group.load(16);
@@ -141,7 +144,7 @@ describe("a suspended replica", () => {
     expect(group.logs.filter((line) => line.includes("candidate"))).toEqual([]);
   });
 
-  test("the time of entries returns to the correct time after a leader was suspended, in whole milliseconds", async () => {
+  test("entry timestamps catch up with the true time after a suspension, and remain integers", async () => {
     const { time, platform, leader } = group;
     const stamp = async () => {
       await group.apply(EVENT);
@@ -171,7 +174,7 @@ describe("a suspended replica", () => {
     expect(await time.outcome(group.read(before))).toMatchObject({ type: "answer" });
   });
 
-  test("a leader that loses its memory is replaced before any election timeout, because it may fail again", async () => {
+  test("a leader whose instance restarts is replaced before the election timeout, because it may fail again", async () => {
     const { time, platform, seen } = group;
     for (let round = 0; round < 8; round++) {
       const { leader } = group;

@@ -1,6 +1,6 @@
 /**
- * Limits of the log: it is compacted also if few rows have many entries, and writes are refused while it cannot be
- * compacted.
+ * Tests the log's size limits. The log must be compacted even if it has few rows with many entries each, and
+ * writes must be rejected while it is full.
  */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
@@ -18,7 +18,7 @@ function checkpointOf(name: string): number {
 }
 const logOf = (name: string) => rowsOf(group.platform.instance(name).disk);
 
-test("writes are refused as overloaded while the log is full, and accepted again after a checkpoint", async () => {
+test("writes are rejected as overloaded while the log is full, and accepted again after a checkpoint", async () => {
   const variables = {
     CHECKPOINT_ENTRIES: "10",
     MAX_LOG_ENTRIES: "40",
@@ -30,7 +30,7 @@ test("writes are refused as overloaded while the log is full, and accepted again
   for (let count = 0; count < 30; count++) await group.apply(EVENT);
   const { leader } = group;
   const before = logOf(leader).at(-1)?.last ?? 0;
-  // What is appended is not acknowledged; heartbeats are.
+  // Drop the responses to appends, but not to heartbeats, so that the leader stays but can't commit.
   platform.fateOfAnswer = (call) =>
     call.from.name === leader && call.carries("append-request") ? "lost" : "arrives";
   const answers: ProposeAnswer[] = [];
@@ -70,7 +70,10 @@ test("a log with many entries in each row stays below its limit", async () => {
 describe("large events", () => {
   const LARGE = { ...EVENT, body: JSON.stringify("x".repeat(1_000_000)) } as const;
 
-  /** The size of the entries that are in no checkpoint. A replica holds them in memory, and applies them again at a start. */
+  /**
+   * Returns the size of the entries since the last checkpoint, which a replica keeps in memory and replays at
+   * startup.
+   */
   function pendingBytes(name: string): number {
     const checkpoint = checkpointOf(name);
     return logOf(name).reduce((sum, { last, bytes }) => sum + (last > checkpoint ? bytes : 0), 0);

@@ -1,4 +1,4 @@
-/** An event in a stream is never lost from the log, even if the leader is reset at that moment. */
+/** Tests that a stream never delivers an event that the cluster could still lose if the leader crashed. */
 import { afterEach, expect, test } from "vitest";
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
@@ -16,7 +16,7 @@ async function openStream(name: string): Promise<readonly string[]> {
   const read = async (): Promise<void> => {
     for await (const { id, data } of reading) if (id !== undefined && data !== undefined) shown.push(data);
   };
-  // It breaks off with its object.
+  // The stream fails when its Durable Object is reset, which is expected.
   read().catch(() => undefined);
   return shown;
 }

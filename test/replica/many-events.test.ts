@@ -1,6 +1,6 @@
 /**
- * Too many events, operations and system events for memory: they are stored in tables, are there after a restart, and
- * need few rows and reads.
+ * Tests more events, operations and system events than should be kept in memory. They must be moved to
+ * tables, survive a restart, and cost few row writes and reads.
  */
 import { expect, test } from "vitest";
 import type { QueryAnswers } from "../../src/protocol/rpc.ts";
@@ -46,7 +46,7 @@ class Kept {
     this.store.writeCheckpoint({ last, configuration, handle: this.store.handle(index) }, changed);
   }
 
-  /** Nothing of it is held in memory. */
+  /** Returns the history tables that still have records in memory. */
   inMemory(): readonly string[] {
     return HISTORY.filter((table) => !this.store.records.live(table)[Symbol.iterator]().next().done);
   }
@@ -119,16 +119,16 @@ test("all records are in tables after a checkpoint, and readable in order after 
     after = Number(next_cursor);
   }
   expect(listed).toEqual(numbers.map((n) => `o${n}`));
-  // Reading has not brought them back to stay.
+  // Reading the records must not leave them cached in memory.
   expect(kept.inMemory()).toEqual([]);
   append(kept.machine, 1);
   expect(coordinator.eventCount).toBe(ROUNDS);
 });
 
-test("each record writes one row and a small part of a shared row, and needs few reads", () => {
+test("each record costs just over one row write, and few reads", () => {
   const kept = new Kept();
   fill(kept);
-  // An event, its key and an operation have a record each.
+  // Each round creates three records: an event, its idempotency key and an operation.
   expect(kept.rowsWritten).toBeLessThan(1.1 * 3 * ROUNDS);
   expect(kept.rowsWritten).toBeGreaterThan(3 * ROUNDS);
   expect(kept.reads).toBeLessThan(2 * 2 * ROUNDS);
@@ -138,12 +138,12 @@ test("deleted records leave no rows", () => {
   const kept = new Kept();
   fill(kept, 50);
   expect(kept.machine.coordinator.eventCount).toBe(50);
-  // One entry forgets a part of it.
+  // Each entry deletes only some of the expired records, so apply several.
   for (let day = 0; day < 2; day++) {
     kept.machine.time += 25 * 3_600_000;
     for (let entry = 0; entry < 20; entry++) append(kept.machine, 0, 1);
     kept.checkpoint();
   }
-  // The last event with its key, the ring of reports, and whole buckets of what was just used.
+  // Only the last event and its key, the ring buffer of system events, and recently used buckets remain.
   expect(kept.rows()).toBeLessThan(ROUNDS / 64 + 10);
 });

@@ -1,6 +1,6 @@
 /**
- * How long writes are delayed by membership changes and leadership transfers, in virtual time.
- * test/cluster/contract-cluster.test.ts checks on the real platform that no write is lost.
+ * Measures, in virtual time, how long membership changes and leadership transfers delay writes.
+ * test/cluster/contract-cluster.test.ts checks on real workerd that no write is lost.
  */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
@@ -8,9 +8,9 @@ import type { ChangeAnswer } from "../../src/replica/membership/leadership-trans
 import { Group, NAMES } from "./harness.ts";
 import { ELSEWHERE } from "./platform.ts";
 
-/** So few log entries are kept that a new member needs a snapshot. */
+/** Keeps the log so short that a new replica needs a snapshot. */
 const SHORT_LOG = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };
-/** A few round trips and flushes of the group in the harness. */
+/** A negligible delay: a few of the harness's round trips and flushes. */
 const HARDLY_MS = 50;
 
 let group: Group;
@@ -55,7 +55,7 @@ async function change(wanted: Change): Promise<ChangeAnswer> {
   }
 }
 
-/** The longest time without an acknowledged write, from now until some come after it. */
+/** Runs `work`, waits for writes to resume, and returns the longest gap between acknowledged writes. */
 async function gap(work: () => Promise<unknown>): Promise<number> {
   longest_ms = 0;
   last = group.time.now;
@@ -103,7 +103,7 @@ describe("writes are not delayed", () => {
   });
 });
 
-test("a promotion waits while the learner takes in a snapshot", async () => {
+test("a promotion waits for the learner to install a snapshot", async () => {
   const { platform, time, leader } = group;
   stop();
   platform.latency = ({ path }) => (path === "/peer/transfer" ? 150 : 1);
@@ -116,7 +116,7 @@ test("a promotion waits while the learner takes in a snapshot", async () => {
   expect(time.now - began).toBeGreaterThan(600);
 });
 
-describe("writes wait for no election timeout", () => {
+describe("writes resume without waiting for an election timeout", () => {
   test("while leadership is transferred", async () => {
     const { leader, seen } = group;
     const { term } = seen;
@@ -159,7 +159,7 @@ describe("writes wait for no election timeout", () => {
   });
 });
 
-test("a replica that has just been added is promoted at the first request, also if it replaces the leader", async () => {
+test("a newly added replica is promoted on the first attempt, even if it replaces the leader", async () => {
   for (const [node_id, address] of [
     ["coordinator-4", "REPLICA"],
     [group.leader, "REPLICA_2"],
@@ -170,20 +170,20 @@ test("a replica that has just been added is promoted at the first request, also 
         group.call<ChangeAnswer>(group.leader, "/membership", { change: "promote", node_id }),
       );
     let answer = await promote();
-    // The leader that is replaced transfers leadership first.
+    // A leader that is being replaced transfers leadership first, so retry at the new leader.
     if (answer.type === "not-leader") answer = await promote();
     expect(answer).toMatchObject({ type: "changed", node_id });
   }
 });
 
-describe("the leader takes requests again as soon as it has transferred leadership", () => {
-  test("although the promotion of the replica that is to replace it is refused", async () => {
+describe("a leader that is being replaced serves requests again after transferring leadership", () => {
+  test("even if the promotion of its replacement is rejected", async () => {
     const { leader, time, platform } = group;
     const replacement = leader + ELSEWHERE;
     const added = await change({ change: "add", node_id: leader, address: "REPLICA_2" });
     expect(added).toMatchObject({ type: "changed" });
     await time.pass(1_000);
-    // Only the old leader reaches it, so the new one refuses the promotion.
+    // Only the old leader can reach the replacement, so the new leader rejects the promotion.
     platform.fate = ({ from, to }) => (to === replacement && from.name !== leader ? "lost" : "arrives");
     const promote = { change: "promote", node_id: leader } as const;
     const asked = group.call<ChangeAnswer>(leader, "/membership", promote);

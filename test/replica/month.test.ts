@@ -1,11 +1,13 @@
 /**
- * A month of ordinary use in virtual time: a task that can never succeed and is retried every five minutes, a prover
- * that fails everything, provers that come and go, operations with lifetimes from a second to ten years, events,
- * idempotency keys. Memory, log and database stay within their limits, ordinary writes are accepted throughout, and a
- * start of all replicas at the end finds a group that works. It does not show what a heap really holds:
- * `test/cluster/worst-cases.ts` does.
+ * Simulates a month of typical use in virtual time. The workload includes a task that always fails and is
+ * retried every five minutes, a broken prover, provers that come and go, operations with lifetimes from a
+ * second to ten years, events and idempotency keys.
  *
- * `npm test` runs six hours of it. `DAYS=30` runs the month, and `PLOT=.troika/month.svg` draws it.
+ * Memory, the log and the database must stay within their limits, normal writes must always be accepted, and
+ * the cluster must work after a final restart of all replicas. For actual heap usage, see
+ * `test/cluster/worst-cases.ts`.
+ *
+ * `npm test` simulates six hours. Set `DAYS=30` for the full month, and `PLOT=.troika/month.svg` for a chart.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -21,7 +23,7 @@ const { PLOT } = process.env;
 const EVERY_MS = 300_000;
 const ROUNDS = Math.ceil((DAYS * 86_400_000) / EVERY_MS);
 const DAY_ROUNDS = 86_400_000 / EVERY_MS;
-/** Small, so that a month of small numbers comes near them. */
+/** The limits are low, so that a month of this light workload comes close to them. */
 const LIMITS = { MEMORY_MB: "64", STORAGE_MB: "200", SLEEP_AFTER_MS: "300" };
 const RETENTION = { RETENTION_MS: "172800000", EVENT_RETENTION: "2000" };
 const LIFETIMES_MS = [1_000, 3_600_000, 86_400_000, 604_800_000];
@@ -53,7 +55,7 @@ async function usageOf(name: string): Promise<Usage> {
   };
 }
 
-/** One worker pulls once and does with its leases what `end` says. */
+/** Has a worker pull once, and finishes each lease with the command that `end` returns. */
 async function work(worker_id: string, end: (lease_id: string) => Body): Promise<void> {
   const boot_id = `${worker_id}'s boot`;
   const worker = { worker_id, boot_id, max_concurrent_tasks: 4, circuits: ["merkle"], labels: {} };
@@ -73,11 +75,12 @@ async function round(nth: number): Promise<void> {
   }
   const message = STACK_TRACE;
   await work("broken", (lease_id) => {
-    // A failure among failures would otherwise spend no attempt of the hopeless task.
+    // Make the hopeless task's failure non-retryable. Otherwise, it would be blamed on this broken worker and
+    // wouldn't count as an attempt.
     const failure = { error_code: "prover", message, retryable: !lease_id.startsWith("hopeless.") };
     return { type: "fail-lease", lease_id, worker_id: "broken", ...failure };
   });
-  // Another one every three hours.
+  // Switch to a new prover every three hours.
   const prover = `prover-${Math.floor(nth / 36)}`;
   await work(prover, (lease_id) =>
     lease_id.startsWith("hopeless.")

@@ -1,4 +1,7 @@
-/** What a replica contributes to the overview is bounded, and a newer router can ask what this code does not know. */
+/**
+ * Tests that a replica's overview report has a bounded size, and that the replica cleanly declines report
+ * types that only a newer router knows.
+ */
 import { afterEach, expect, test } from "vitest";
 import type { ReplicaReport } from "../../src/protocol/rpc.ts";
 import { Group } from "./harness.ts";
@@ -6,7 +9,7 @@ import { Group } from "./harness.ts";
 let group: Group;
 afterEach(() => group.release());
 
-test("of many circuits it has those with the most work, and the number of the others", async () => {
+test("the overview lists at most 200 circuits, and reports how many it omitted", async () => {
   group = await Group.founded();
   for (const worker_id of ["a", "b", "c"]) {
     const circuits = Array.from({ length: 100 }, (_, nth) => `${worker_id}${nth}-${"x".repeat(120)}`);

@@ -9,7 +9,7 @@ import { Platform } from "./platform.ts";
 
 const configuration = parseConfiguration({ CLUSTER_ID: "transport", REPLICAS: "3" });
 
-/** It knows no path for `fetch` that is not answered by a stream. */
+/** Behaves like the previous release, which serves only streams through `fetch`. */
 class OlderPeer extends TestPeer {
   override async fetch(): Promise<Response> {
     return new Response("no such stream", { status: 404 });
@@ -18,7 +18,7 @@ class OlderPeer extends TestPeer {
 
 const PEERS = { "this release": TestPeer, "the release before": OlderPeer };
 
-describe.each(Object.entries(PEERS))("between objects of %s, in this process, a transport", (_, Peer) => {
+describe.each(Object.entries(PEERS))("the in-process transport between replicas of %s", (_, Peer) => {
   let platform: Platform;
   afterEach(() => platform.time.release());
 
@@ -36,7 +36,7 @@ describe.each(Object.entries(PEERS))("between objects of %s, in this process, a 
   });
 });
 
-test("a long timeout is kept, and its timer ends within a second of the answer", async ({
+test("a long timeout fires on time, and leaves no timer running a second after the response", async ({
   onTestFinished,
 }) => {
   vi.useFakeTimers();

@@ -1,26 +1,27 @@
 /**
- * What every transport between replicas must do. Each case is given a transport and throws if it does not. The cases
- * run in this process and in workerd, so they know neither vitest nor the platform: {@link TestPeer} is at both ends.
+ * Contract tests for the transports between replicas. Each case receives a transport, and throws if it
+ * misbehaves. The cases run both in the test process and in workerd, so they can't depend on Vitest or the
+ * platform. A {@link TestPeer} runs at each end.
  */
 import assert from "node:assert/strict";
 import { type PeerTransport, respond } from "../../src/replica/peers/transport.ts";
 
-/** What the other end is to do with a request. */
+/** Tells the receiving peer how to handle a request. */
 type Order =
   | { readonly do: "echo"; readonly text: string; readonly after_ms?: number }
   | { readonly do: "note"; readonly nth: number; readonly text: string }
-  /** Answers with the numbers noted so far, in their order. */
+  /** Responds with the numbers that `note` has recorded, in order of arrival. */
   | { readonly do: "tell" }
   | { readonly do: "throw" | "ignore" | "end" };
 
-/** One object of a group in which a transport is tried: makes the calls of a case, or answers them. */
+/** A stand-in for a replica, which either runs a test case or responds to its calls. */
 export class TestPeer {
   readonly #name: string;
   readonly #transport: PeerTransport;
   readonly #end: () => void;
   readonly #noted: number[] = [];
 
-  /** @param end ends this instance; the next call gets a new one */
+  /** @param end Terminates this instance, so that the next call reaches a new one. */
   constructor(name: string, transport: PeerTransport, end: () => void) {
     this.#name = name;
     this.#transport = transport;
@@ -73,7 +74,9 @@ class Caller {
     this.#transport = transport;
   }
 
-  /** The requests and answers are those of the test, not those of replicas: a transport looks at neither. */
+  /**
+   * Sends a test payload in place of a real message, which works because transports don't inspect the body.
+   */
   send(order: Order, to = PEER, timeout_ms = 30_000): Promise<string> {
     return this.#transport.ask(to, "/peer/hello", JSON.stringify(order) as never, timeout_ms);
   }

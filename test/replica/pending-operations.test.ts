@@ -1,4 +1,4 @@
-/** Operations on their way, as a replica knows of them from its log and from what its peers hold. */
+/** Tests the state that a replica reports for operations that are in its log but haven't been applied yet. */
 import { describe, expect, test } from "vitest";
 import type { QueryAnswers } from "../../src/protocol/rpc.ts";
 import type { Configuration, Status } from "../../src/raft/index.ts";
@@ -24,7 +24,10 @@ function leading(
   return { ...base, role: "leader", commit, configuration, progress: new Map(progress) };
 }
 
-/** Entries 1 to 4 put operations o1, o2, o3 and o2 again; entry 1 is applied. */
+/**
+ * Creates a replica whose log entries 1 to 4 write the operations o1, o2, o3 and o2 again. Only entry 1 is
+ * applied.
+ */
 function holding(status: Status) {
   const coordinator = createStateMachine({ records: createMemoryRecords() });
   const store = new Store(storageOn(new Disk()));
@@ -47,7 +50,7 @@ function holding(status: Status) {
 const states = ({ items }: QueryAnswers["operations"]) =>
   items.map(({ operation_id, state, log_index }) => `${log_index} ${operation_id} ${state}`);
 
-describe("at the leader, an operation that is not applied is", () => {
+describe("on the leader, an unapplied operation is", () => {
   test("REPLICATED if a majority of the voters has it, and PENDING otherwise", () => {
     const { list, get } = holding(leading({ b: 3, c: 0, d: 4 }));
     expect(states(list())).toEqual(["1 o1 COMMITTED", "2 o2 REPLICATED", "3 o3 REPLICATED", "4 o2 PENDING"]);
@@ -59,7 +62,7 @@ describe("at the leader, an operation that is not applied is", () => {
     expect(get("o9")).toBeNull();
   });
 
-  test("PENDING during a membership change if one of the two majorities lacks it", () => {
+  test("PENDING in a joint configuration until both majorities have it", () => {
     const joint: Configuration = {
       type: "joint",
       from: { voters: ["a", "b", "c"], learners: [] },
@@ -78,7 +81,7 @@ describe("at the leader, an operation that is not applied is", () => {
   });
 });
 
-test("at another replica an operation is REPLICATED only if that replica knows that it is committed", () => {
+test("on a follower, an operation is REPLICATED only if the follower knows that it is committed", () => {
   const { list } = holding({ ...base, role: "follower", commit: 2, configuration: THREE });
   expect(states(list())).toEqual(["1 o1 COMMITTED", "2 o2 REPLICATED", "3 o3 PENDING", "4 o2 PENDING"]);
 });

@@ -1,4 +1,4 @@
-/** Which of its addresses a replica is called at. */
+/** Tests how a replica's name is resolved to a binding or URL. */
 import { describe, expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { placesOf } from "../../src/protocol/stubs.ts";
@@ -24,46 +24,46 @@ function placeOf(
   return placesOf(env, parseConfiguration({ ...variables }), () => recorded)(member, given);
 }
 
-describe("a replica is called", () => {
-  test("in the Worker's own class if nothing else is known", () => {
+describe("replica address resolution", () => {
+  test("defaults to the Worker's REPLICA binding", () => {
     expect(placeOf(WORKER, {}, "coordinator-2.a1")).toBe(WORKER.REPLICA);
   });
 
-  test("at the configured address, and rather at the recorded one", () => {
+  test("prefers the recorded address to the one in PEERS", () => {
     const PEERS = "coordinator-2=REPLICA_2";
     expect(placeOf(WORKER, { PEERS }, "coordinator-2.a1")).toBe(WORKER.REPLICA_2);
     expect(placeOf(WORKER, { PEERS }, "coordinator-1.a1")).toBe(WORKER.REPLICA);
     expect(placeOf(WORKER, { PEERS }, "coordinator-2.a1", "REPLICA")).toBe(WORKER.REPLICA);
   });
 
-  test("at the configured address if the recorded one leads nowhere from here", () => {
+  test("falls back to PEERS if the caller can't use the recorded address", () => {
     expect(placeOf(HOST, ON_HOST, "coordinator-2.a1", "REPLICA_2")).toBe(B);
     expect(placeOf(WORKER, { PEERS: "coordinator-2=REPLICA_2" }, "coordinator-2.a1", B)).toBe(
       WORKER.REPLICA_2,
     );
   });
 
-  test("on its own host without the network, unless it has moved to another one", () => {
+  test("uses the local binding for a host's own replica, unless it has moved to another host", () => {
     expect(placeOf(HOST, ON_HOST, "coordinator-1")).toBe(HOST.REPLICA);
     expect(placeOf(HOST, ON_HOST, "coordinator-1", A)).toBe(HOST.REPLICA);
     expect(placeOf(HOST, ON_HOST, "coordinator-1", "https://10.0.0.9:9443")).toBe("https://10.0.0.9:9443");
   });
 
-  test("not on the host that calls if its address is not known", () => {
+  test("throws on a host instead of using the local binding for an unknown replica", () => {
     expect(() => placeOf(HOST, ON_HOST, "coordinator-4")).toThrow(
       "the address of coordinator-4 is not known",
     );
     expect(placeOf(WORKER, {}, "coordinator-4")).toBe(WORKER.REPLICA);
   });
 
-  test("only at the address that is given", () => {
+  test("uses an explicit address without any fallback", () => {
     expect(placeOf(WORKER, {}, "coordinator-2", "REPLICA", "REPLICA_2")).toBe(WORKER.REPLICA_2);
     expect(() => placeOf(WORKER, {}, "coordinator-2", undefined, "REPLICA_3")).toThrow(
       "coordinator-2 cannot be reached at REPLICA_3 from here",
     );
   });
 
-  test("nowhere, rather than in the wrong Worker, while its binding is missing", () => {
+  test("throws if the configured binding is missing, instead of calling the wrong Worker", () => {
     expect(() => placeOf(WORKER, { PEERS: "coordinator-3=REPLICA_3" }, "coordinator-3")).toThrow("REPLICA_3");
   });
 });

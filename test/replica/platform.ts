@@ -1,17 +1,20 @@
 /**
- * The platform's rules, as far as they decide what a replica may promise, for objects that run in this process.
+ * Emulates the Durable Objects platform in the test process, as far as it affects a replica's guarantees.
  *
- * - **Output gate.** Answers and calls that follow a write wait until it is flushed.
- * - **Stale instances.** After {@link Platform.supersede} a new instance gets the events; the old one goes on in what
- *   it had begun, until it touches storage: that destroys it.
- * - **Invocations.** Everything that an event starts, including timers and their calls, belongs to its invocation.
- * - **Stubs.** Calls on one stub arrive in the order in which they were made; a stub that threw stays broken.
- * - **Call depth.** A call is one deeper than the newest event of its object, or than the stub's first call, up to 16.
- * - **With `production`:** six waiting connections, hibernation, and a clock that does not pass the next timer.
+ * - **Output gate.** Responses and calls that follow a write are held until it is flushed.
+ * - **Stale instances.** After {@link Platform.supersede}, events go to a new instance. The old one keeps
+ *   running until it touches storage, which destroys it.
+ * - **Invocations.** Everything that an event starts, including timers and their calls, belongs to its
+ *   invocation.
+ * - **Stubs.** Calls on the same stub arrive in order. Once a stub has thrown, it stays broken.
+ * - **Call depth.** A call is one level deeper than its object's latest event or the stub's first call. The
+ *   limit is 16.
+ * - **With `production`,** only six connections can be waiting, objects hibernate, and the clock never
+ *   advances past the next timer.
  *
- * Storage is SQLite in memory and outlives its instances. What an instance that is destroyed had written stays, unless
- * a {@link Platform.strike} ends it: then what was not flushed may be lost, all of it, as when a process is killed.
- * That the platform keeps its promise about what was flushed is not what is tested here.
+ * Storage is an in-memory SQLite database that outlives instances. A destroyed instance's writes are kept,
+ * unless {@link Platform.strike} crashed it. In that case, all unflushed writes may be lost, as when a
+ * process is killed. We assume that flushed writes are durable.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
@@ -40,25 +43,25 @@ export interface Durable {
 export interface Invocation {
   readonly instance: Instance;
   readonly path: string;
-  /** How many calls led to this one, through all objects. */
+  /** The length of the call chain that led to this invocation, across all objects. */
   readonly depth: number;
   subrequests: number;
 }
 
-/** The fate of a call: it arrives, it is lost, or the test holds it and decides later. */
+/** What the network does with a call. A `kept` call is held until the test decides what to do with it. */
 export type Fate = "arrives" | "lost" | "kept" | "overloaded";
 
-/** Ends the names of instances in the other script. */
+/** The name suffix of instances that run in the second Worker. */
 export const ELSEWHERE = "@elsewhere";
 
-/** What the platform takes in one row. */
+/** The platform's maximum row size. */
 const ROW_BYTES_MAX = 2_000_000;
 
 export class Disk {
   readonly database: DatabaseSync;
-  /** At most one; it outlives instances like all that is stored. */
+  /** The time of the object's only alarm. Like other stored data, it outlives instances. */
   alarm: number | undefined;
-  /** Whether what is written counts only once it is flushed; if not, at once. */
+  /** If true, writes become durable only when they are flushed. Otherwise, they are durable immediately. */
   readonly #gated: boolean;
   readonly #statements = new Map<string, { readonly statement: StatementSync; readonly reads: boolean }>();
   #unflushed = false;
@@ -119,14 +122,14 @@ export class Disk {
     }
   }
 
-  /** Makes everything durable that was written so far. */
+  /** Makes all writes so far durable. */
   flush(): void {
     if (!this.#unflushed || this.#depth > 0) return;
     this.database.exec("COMMIT");
     this.#unflushed = false;
   }
 
-  /** What was not flushed is gone. */
+  /** Discards unflushed writes. */
   lose(): void {
     this.#losing = this.#depth > 0;
     if (this.#losing || !this.#unflushed) return;
@@ -141,7 +144,10 @@ export class Disk {
   }
 }
 
-/** A disk as a replica's storage, without a gate: for tests of the storage alone. */
+/**
+ * Wraps a disk in the Durable Object storage API, without an output gate, for testing the storage layer on
+ * its own.
+ */
 export function storageOn(disk: Disk, touched: (write: boolean) => void = () => {}): DurableObjectStorage {
   return {
     sql: {
@@ -170,19 +176,21 @@ export function storageOn(disk: Disk, touched: (write: boolean) => void = () => 
   };
 }
 
-/** One life of an object. */
+/** One instance of a Durable Object, from its creation until it is destroyed. */
 export class Instance {
   readonly name: string;
   readonly disk: Disk;
   readonly #platform: Platform;
-  /** When the writes so far are flushed, and whether they will be. */
+  /**
+   * The pending flush. `done` resolves once the writes so far are durable, and rejects if the flush fails.
+   */
   #flush: { readonly writtenAt: number; readonly done: Promise<void> } | undefined;
-  /** Another instance gets the events. */
+  /** Whether a newer instance now receives the object's events. */
   superseded = false;
   destroyed = false;
   touches = 0;
   newest: Invocation | undefined;
-  /** Events that are not answered yet. */
+  /** The number of requests that the instance is still handling. */
   pending = 0;
   activeAt = 0;
   readonly connections = new Connections();
@@ -223,7 +231,7 @@ export class Instance {
     return this.#object;
   }
 
-  /** Whether something written is not flushed yet. */
+  /** Whether the instance has unflushed writes. */
   get flushing(): boolean {
     return this.#flush !== undefined;
   }
@@ -237,7 +245,7 @@ export class Instance {
     const left_ms = (): number => at - time.now - (time.ahead.get(name) ?? 0);
     const ring = (): void => {
       if (disk.alarm !== at) return;
-      // The clock was set back meanwhile.
+      // If the clock has been set back since the alarm was scheduled, wait for the remaining time.
       if (left_ms() > 0) time.arrive(left_ms(), name, ring);
       else {
         disk.alarm = undefined;
@@ -286,7 +294,7 @@ export class Instance {
         reject(new Error(`${this.name}: the flush failed`));
       });
     });
-    // A failed flush ends the instance, whether or not a caller waits for it.
+    // A failed flush destroys the instance, even if no caller is waiting for it.
     done.catch(() => this.destroy());
     const flush = { writtenAt: time.now, done };
     this.#flush = flush;
@@ -301,14 +309,14 @@ export class Call {
   readonly to: string;
   readonly path: string;
   readonly text: string;
-  /** Whether it was made while something that the caller wrote before was not yet flushed. */
+  /** Whether the caller had unflushed writes when it made the call. */
   readonly behindWrite: boolean;
   readonly #platform: Platform;
   readonly #receive: () => Promise<string | undefined>;
   readonly #answered = Promise.withResolvers<string | undefined>();
   #answer: Promise<string | undefined> | undefined;
 
-  /** @param receive the object that is called takes it, and gives its answer */
+  /** @param receive Delivers the call to its target, and returns the response. */
   constructor(
     platform: Platform,
     from: Instance,
@@ -324,7 +332,7 @@ export class Call {
     this.path = path;
     this.text = text;
     this.behindWrite = from.flushing;
-    // It may be lost after the caller has given up.
+    // Avoid an unhandled rejection if the call fails after the caller has given up.
     this.#answered.promise.catch(() => {});
   }
 
@@ -340,7 +348,7 @@ export class Call {
     return this.#answered.promise;
   }
 
-  /** It arrives now; resolves when the answer is ready to leave. */
+  /** Delivers the call now. Resolves with the response's Raft messages, once it is ready to be sent. */
   async deliver(): Promise<readonly PeerMessage[]> {
     this.#answer ??= this.#receive();
     const text = await this.#answer;
@@ -349,7 +357,7 @@ export class Call {
     return answer.type === "messages" ? answer.messages : [];
   }
 
-  /** The answer arrives now. */
+  /** Delivers the response to the caller now. */
   answer(): void {
     if (!this.#answer) throw new Error(`${this.path} to ${this.to} was answered before it arrived`);
     const garbled = (text: string | undefined): string | undefined =>
@@ -357,7 +365,7 @@ export class Call {
     this.#answer.then(garbled).then(this.#answered.resolve, this.#answered.reject);
   }
 
-  /** Another answer than its own arrives now. */
+  /** Delivers `text` to the caller in place of the real response. */
   answerWith(text: string): void {
     this.#answered.resolve(text);
   }
@@ -367,14 +375,20 @@ export class Call {
   }
 }
 
-/** In Node, the stream of a body costs more than all that a replica does with most calls. */
+/**
+ * Gives a message a body by overriding `text()`. In Node, a real body stream costs more than handling most
+ * calls.
+ */
 function withText<Message extends Request | Response>(message: Message, text = ""): Message {
   return Object.assign(message, { text: async () => text });
 }
 
 export interface PlatformOptions {
   readonly cluster: string;
-  /** @param elsewhere the same class in another script: its objects may have the same names */
+  /**
+   * Creates an object. `elsewhere` is the namespace of the same class in a second Worker, whose objects may
+   * have the same names.
+   */
   readonly create: (
     ctx: DurableObjectState,
     namespace: DurableObjectNamespace,
@@ -392,34 +406,35 @@ export class Platform {
   readonly invocations: Invocation[] = [];
   readonly #production: boolean;
   depthRule: DepthRule = "newest";
-  /** Calls between hosts have no depth. */
+  /** Whether to enforce the call depth limit, which doesn't apply between self-hosted replicas. */
   countsDepth = true;
   depthErrors = 0;
-  /** Whether a call says how deep it is. Those of older releases do not. */
+  /** Whether an instance includes the call depth in its calls. Older releases don't. */
   namesDepth: (from: Instance) => boolean = () => true;
   alarmLate_ms = 0;
-  /** One way, in ms. */
+  /** Returns a call's one-way latency in milliseconds. */
   latency: (call: Call) => number = () => 1;
   latencyOfAnswer: (call: Call) => number = (call) => this.latency(call);
   fate: (call: Call) => Fate = () => "arrives";
-  /** What becomes of the response, once the call has arrived. */
+  /** Decides whether the response to a delivered call arrives or is dropped. */
   fateOfAnswer: (call: Call) => "arrives" | "lost" = () => "arrives";
   failFlush: (instance: Instance) => boolean = () => false;
-  /** How much longer than usual the disk of an instance takes. */
+  /** Returns the extra time that an instance's flush takes. */
   flushLate_ms: (instance: Instance) => number = () => 0;
   /**
-   * Whether an instance ends where it stands, in the midst of what it gives its storage: alone, with what it had
-   * written or without what of it was not flushed; or with all others, whose process it is.
+   * A hook that can crash an instance at any storage operation. "aborted" destroys the instance but keeps its
+   * writes, "aborted, unflushed" also discards its unflushed writes, and "killed" kills the process with all
+   * its instances.
    */
   strike: (instance: Instance, step: string) => "aborted" | "aborted, unflushed" | "killed" | undefined =
     () => undefined;
-  /** Those that every object is told to have kept from an earlier instance. */
+  /** Sockets that `getWebSockets` returns for every object, as if an earlier instance had accepted them. */
   sockets: readonly WebSocket[] = [];
   /** The sockets that each object has accepted. They outlive its instances. */
   readonly accepted = new Map<string, readonly WebSocket[]>();
-  /** What is made of a response beside the protocol on its way. */
+  /** A hook that can corrupt responses in transit, except for those to Raft messages (`/peer`). */
   garble: (call: Call, text: string) => string = (_, text) => text;
-  /** Sees every call when it is made, and every answer when it arrives. */
+  /** Observes every call as it is made. `watchAnswer` observes every response as it arrives. */
   watch: (call: Call) => void = () => {};
   watchAnswer: (call: Call, messages: readonly PeerMessage[]) => void = () => {};
   readonly kept: Call[] = [];
@@ -435,7 +450,7 @@ export class Platform {
     this.#bindTimers();
   }
 
-  /** The instance that gets the events. */
+  /** Returns an object's current instance, creating one if necessary. */
   instance(name: string): Instance {
     const known = this.#instances.get(name);
     if (known && this.#hasHibernated(known)) known.destroy();
@@ -454,7 +469,7 @@ export class Platform {
     return isIdle && this.time.nextTimer(name) === undefined;
   }
 
-  /** A new instance takes over, and the old one, which is returned, does not know. */
+  /** Replaces an object's instance without telling the old one. Returns the old instance. */
   supersede(name: string): Instance {
     const old = this.instance(name);
     this.#instances.set(name, new Instance(this, name, old.disk));
@@ -462,7 +477,7 @@ export class Platform {
     return old;
   }
 
-  /** `kill -9`: every instance ends, and what was not flushed is lost. */
+  /** Simulates `kill -9` by destroying all instances and discarding their unflushed writes. */
   kill(): void {
     for (const instance of this.#instances.values()) {
       instance.destroy();
@@ -470,13 +485,13 @@ export class Platform {
     }
   }
 
-  /** The object's storage is gone. */
+  /** Destroys an object's instance and erases its storage. */
   wipe(name: string): void {
     this.instance(name).destroy();
     this.#instances.set(name, new Instance(this, name, new Disk(true)));
   }
 
-  /** An instant that an object asked for has come. */
+  /** Runs an object's alarm handler. */
   async alarm(name: string): Promise<void> {
     const instance = this.instance(name);
     const invocation: Invocation = { instance, path: "alarm", depth: 0, subrequests: 0 };
@@ -484,12 +499,12 @@ export class Platform {
     await this.#current.run(invocation, () => instance.object.alarm?.());
   }
 
-  /** A call comes in from outside. The answer leaves when what was written before it is flushed. */
+  /** Delivers an RPC call to an object. The response is held until all earlier writes are flushed. */
   ask(name: string, path: string, text: string, depth = 0): Promise<string | undefined> {
     return this.#event(name, path, depth, (object) => object.ask(path, text));
   }
 
-  /** The same where the answer is a stream. */
+  /** Like `ask`, but calls the object's `fetch` handler, whose response can be a stream. */
   fetch(
     name: string,
     path: string,
@@ -501,7 +516,7 @@ export class Platform {
     return this.#event(name, path, depth, (object) => object.fetch(request));
   }
 
-  /** The other side has closed a socket that the object accepted. */
+  /** Notifies an object that the client has closed one of its WebSockets. */
   socketClosed(name: string, socket: WebSocket): Promise<void> {
     return this.#event(name, "close", 0, async (object) => object.webSocketClose?.(socket));
   }
@@ -530,7 +545,10 @@ export class Platform {
     return answer;
   }
 
-  /** In a jurisdiction, the names of instances end like `@eu`. */
+  /**
+   * Returns the namespace through which `from` calls other objects. Instances in a jurisdiction have a name
+   * suffix, such as `@eu`.
+   */
   namespaceOf(from: Instance, suffix = ""): DurableObjectNamespace {
     return {
       idFromName: (name) => ({ name: name + suffix }),
@@ -554,7 +572,7 @@ export class Platform {
       if (invocation) invocation.subrequests++;
       first ??= from.newest;
       const depth = ((this.depthRule === "newest" ? from.newest : first)?.depth ?? 0) + 1;
-      // Depths count from 0 here, and the router is a level of its own.
+      // Add one level because `depth` is zero-based, and another for the router.
       if (this.countsDepth && depth + 2 > CALL_DEPTH_MAX) {
         this.depthErrors++;
         throw depthError();
@@ -624,7 +642,10 @@ export class Platform {
     }
   }
 
-  /** A timer belongs to the invocation that set it, and dies with its instance. */
+  /**
+   * Wraps `setTimeout`, so that a timer runs in the invocation that set it, and never after its instance is
+   * destroyed.
+   */
   #bindTimers(): void {
     const set = globalThis.setTimeout as unknown as (run: () => void, ms?: number) => unknown;
     globalThis.setTimeout = ((run: () => void, ms?: number) => {

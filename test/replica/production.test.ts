@@ -1,4 +1,7 @@
-/** Groups under the rules that only Cloudflare has, in virtual time. bench/production.ts does the same on workerd. */
+/**
+ * Tests clusters in virtual time under the limits that exist only on Cloudflare. bench/production.ts does the
+ * same on workerd.
+ */
 import { afterEach, describe, expect, test } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { DEPTH_RULES } from "../support/production-rules.ts";
@@ -11,7 +14,7 @@ async function found(options: GroupOptions): Promise<void> {
   group = await Group.founded({ production: true, round_trip_ms: 20, flush_ms: 30, ...options });
 }
 
-/** Asks one replica after the other until the write is applied. Returns how long that took. */
+/** Tries each replica in turn until a write is applied, and returns how long that took. */
 async function write(first = 0): Promise<number> {
   const { time } = group;
   const began = time.now;
@@ -35,7 +38,7 @@ async function keepsLeader(ms: number): Promise<void> {
   expect([group.seen.term, lost()]).toEqual([term, before]);
 }
 
-describe("a slow group", () => {
+describe("a cluster with slow storage or links", () => {
   test.each([
     ...[20, 70, 150].flatMap((trip) => [30, 200, 500].map((write) => ["cloudflare", trip, write] as const)),
     ["balanced", 20, 200],
@@ -43,7 +46,7 @@ describe("a slow group", () => {
     ["balanced", 150, 500],
     ["balanced", 500, 30],
   ] as const)(
-    "with the profile %s, round trips of %d ms and writes of %d ms wakes within 15 s and keeps its leader",
+    "wakes within 15 s and keeps its leader (%s profile, %d ms round trips, %d ms writes)",
     async (PROFILE, round_trip_ms, flush_ms) => {
       await found({ round_trip_ms, flush_ms, variables: { PROFILE } });
       for (const first of [0, 1, 2]) {
@@ -56,7 +59,7 @@ describe("a slow group", () => {
     },
   );
 
-  test("keeps its leader when all writes become slow at once, and fails over as fast as before afterwards", async () => {
+  test("keeps its leader when all disks suddenly slow down, and fails over quickly again once they recover", async () => {
     await found({});
     group.platform.flushLate_ms = () => 600;
     await keepsLeader(8_000);
@@ -76,7 +79,7 @@ describe("a slow group", () => {
     );
   });
 
-  test("transfers its leadership", async () => {
+  test("can transfer leadership", async () => {
     await found({ round_trip_ms: 150, flush_ms: 500 });
     await write();
     const [to] = group.followers;
@@ -85,7 +88,7 @@ describe("a slow group", () => {
   });
 });
 
-describe.each(DEPTH_RULES)("calls stay below the depth limit by the rule %s", (rule) => {
+describe.each(DEPTH_RULES)("calls stay below the depth limit (depth rule: %s)", (rule) => {
   test.each([0, 3_000])("during a snapshot without clients, with alarms %d ms late", async (late_ms) => {
     await found({ round_trip_ms: 70, variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
     const { platform, time, seen, logs } = group;
@@ -101,7 +104,7 @@ describe.each(DEPTH_RULES)("calls stay below the depth limit by the rule %s", (r
     expect([platform.depthErrors, seen.term]).toEqual([0, term]);
   });
 
-  test("while replicas campaign without success", async () => {
+  test("during repeated failed elections", async () => {
     await found({});
     group.platform.depthRule = rule;
     expect(await writeAfterFailedCampaigns()).toBeLessThan(2_000);
@@ -116,7 +119,7 @@ async function writeAfterFailedCampaigns(): Promise<number> {
   return write();
 }
 
-test("replicas that have to guess the depth, as beside an older release, recover from refused calls", async () => {
+test("replicas recover from call depth errors when peers omit the depth, as older releases do", async () => {
   await found({});
   group.platform.namesDepth = () => false;
   expect(await writeAfterFailedCampaigns()).toBeLessThan(2_000);
@@ -124,7 +127,7 @@ test("replicas that have to guess the depth, as beside an older release, recover
   expect(group.platform.depthErrors).toBeLessThan(20);
 });
 
-test("reads at a follower of an older release do not hold the leader's heartbeats back", async () => {
+test("reads at a follower running an older release do not delay the leader's heartbeats", async () => {
   await found({});
   const { platform, time, seen } = group;
   const [older] = group.followers;
@@ -138,7 +141,7 @@ test("reads at a follower of an older release do not hold the leader's heartbeat
   expect([seen.term, platform.depthErrors]).toEqual([term, 0]);
 });
 
-test("a group becomes idle although a follower has stopped in the middle of a snapshot", async () => {
+test("a cluster becomes idle even if a follower stopped in the middle of a snapshot download", async () => {
   await found({ variables: { PROFILE: "cloudflare", CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
   const { platform, time } = group;
   const [behind] = group.followers;
@@ -155,7 +158,7 @@ test("a group becomes idle although a follower has stopped in the middle of a sn
   expect(platform.invocations.length).toBe(0);
 });
 
-test("a follower that hangs has one open call, and writes go on", async () => {
+test("a hung follower ties up only one of the leader's connections, and writes continue", async () => {
   await found({});
   const [hanging] = group.followers;
   group.platform.fate = ({ to, from }) => (to === hanging || from.name === hanging ? "kept" : "arrives");
@@ -164,7 +167,7 @@ test("a follower that hangs has one open call, and writes go on", async () => {
   expect(group.platform.instance(group.leader).connections.open).toBeLessThanOrEqual(2);
 });
 
-test("an overloaded follower is called ever more rarely, and catches up afterwards", async () => {
+test("the leader backs off from an overloaded follower, which catches up once it recovers", async () => {
   await found({});
   const [overloaded] = group.followers;
   let calls = 0;
@@ -178,15 +181,15 @@ test("an overloaded follower is called ever more rarely, and catches up afterwar
   });
 });
 
-describe("with a clock that hides late timers", () => {
-  test("a follower that was held up does not disturb the leader", async () => {
+describe("with Cloudflare's clock, which never advances past the next timer", () => {
+  test("a stalled follower does not depose the leader", async () => {
     await found({});
     group.time.stall(2_000, group.followers[0]);
     await keepsLeader(5_000);
   });
 
   test.each([0, 20, 40, 60])(
-    "a pause after %d ms is not taken for a wrong clock, and writes go on",
+    "a stall after %d ms is not mistaken for clock skew, and writes continue",
     async (after_ms) => {
       await found({ variables: { PROFILE: "geo", HEARTBEAT_MS: "75" } });
       for (const held of [[group.leader], group.followers, NAMES]) {
@@ -198,7 +201,7 @@ describe("with a clock that hides late timers", () => {
     },
   );
 
-  test("a pause of all replicas costs one election at most", async () => {
+  test("stalling all replicas causes at most one election", async () => {
     await found({});
     const { term } = group.seen;
     group.time.stall(2_000, ...NAMES);
@@ -208,7 +211,7 @@ describe("with a clock that hides late timers", () => {
   });
 });
 
-test("while the profile changes, the leader sends heartbeats as often as a follower expects them", async () => {
+test("with mixed profiles, the leader uses the shortest heartbeat interval", async () => {
   const variables = { PROFILE: "cloudflare", SLEEP_AFTER_MS: "0" };
   await found({ variables });
   const { platform, time } = group;
@@ -227,7 +230,7 @@ test("while the profile changes, the leader sends heartbeats as often as a follo
 test.each([
   ["Cloudflare", {}, true],
   ["a host", { HOST_REPLICA: "coordinator-1", PEERS: NAMES.map((name) => `${name}=REPLICA`).join() }, false],
-])("only on Cloudflare do long writes and calls extend the timeouts: %s", async (_, variables, extended) => {
+])("slow writes extend the timeouts on Cloudflare, but not on hosts: %s", async (_, variables, extended) => {
   group = await Group.founded({ flush_ms: 120, variables });
   await write();
   const asked = group.call<{ result: string }>(group.leader, "/observe", { what: "metrics" });

@@ -1,4 +1,4 @@
-/** Commands that wait on the leader for their batch. */
+/** Tests the queue in which commands wait on the leader until they are batched into the log. */
 import { expect, test } from "vitest";
 import { ProposalQueue } from "../../src/replica/consensus/proposal-queue.ts";
 import { QUEUE_BYTES_MAX } from "../../src/replica/limits.ts";
@@ -9,7 +9,7 @@ function fail(error?: unknown): never {
   throw new Error("the queue is not to ask for this", { cause: error });
 }
 
-test("the leader's queue of commands is bounded in bytes, and accepts more once these are sent", async () => {
+test("the proposal queue rejects commands above its byte limit, and accepts more as it drains", async () => {
   const proposals = new ProposalQueue({
     ...leadingCore(),
     max_batch_entries: 1,

@@ -1,4 +1,4 @@
-/** Waiting pulls at a leader: which are checked after an event, and which get a response. */
+/** Tests which long-polling pulls the leader checks after an event, and which ones it responds to. */
 import { expect, test, vi } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import { Pulls } from "../../src/replica/leader/pulls.ts";
@@ -9,7 +9,7 @@ const WAIT_MS = 20_000;
 class Leader {
   readonly machine = new Machine();
   readonly pulls: Pulls;
-  /** How often it was asked what a pull could be given. */
+  /** Counts how often the leader checks whether a pull can be granted a task. */
   readonly looks = vi.spyOn(this.machine.coordinator, "grantable");
   #count = 0;
 
@@ -43,7 +43,7 @@ class Leader {
     this.pulls.offerAll(this.machine.time);
   }
 
-  /** Leases granted, once it is answered. */
+  /** Starts a pull. When it finishes, `granted` on the returned object is set to the number of leases. */
   pull(worker_id: string, change_ms?: Record<string, number>): { granted: number | undefined } {
     const command_id = `pull-${++this.#count}`;
     const answered = { granted: undefined as number | undefined };
@@ -61,7 +61,7 @@ class Leader {
     return answered;
   }
 
-  /** What an entry makes the leader do, all of it. */
+  /** Applies `change`, and waits until the leader has finished offering tasks to the waiting pulls. */
   async after(change: () => unknown): Promise<void> {
     this.looks.mockClear();
     change();
@@ -75,7 +75,7 @@ function leasesIn(answer: ProposeAnswer): number {
   return answer.outcome.leases.length;
 }
 
-test("a write is not slowed down by waiting pulls that it does not concern", async () => {
+test("a submission does not check waiting pulls that could not receive its task", async () => {
   const leader = new Leader();
   const { machine } = leader;
   machine.register("full", { slots: 100 });
@@ -94,7 +94,7 @@ test("a write is not slowed down by waiting pulls that it does not concern", asy
   expect(machine.task("for one of them").worker_id).toBe("other-0");
 });
 
-test("a worker that repeats interrupted pulls has at most one waiting pull for each slot", async () => {
+test("a worker that retries interrupted pulls has at most one waiting pull per slot", async () => {
   const leader = new Leader();
   leader.machine.register("w", { slots: 2 });
   const pulls = [leader.pull("w"), leader.pull("w"), leader.pull("w")];

@@ -1,4 +1,4 @@
-/** Quiescence of a whole group: what it costs, what wakes it and what does not. */
+/** Tests idle clusters: that they use no resources, and which events do and don't wake them. */
 import { afterEach, describe, expect, test } from "vitest";
 import type { PeerBody } from "../../src/protocol/codec.ts";
 import { taskOf } from "../state-machine/machine.ts";
@@ -51,7 +51,7 @@ function evict(...names: readonly string[]): void {
 }
 
 describe("an idle group", () => {
-  test("causes no event, call, timer or write for an hour", async () => {
+  test("has no events, calls, timers or storage accesses for an hour", async () => {
     await startIdleGroup();
     const before = {
       calls: callsMade(),
@@ -66,7 +66,7 @@ describe("an idle group", () => {
     }).toEqual(before);
   });
 
-  test("wakes with a write and keeps its leader if that is still in memory", async () => {
+  test("wakes on a write, without an election if the leader is still in memory", async () => {
     await startIdleGroup();
     const { term } = group.seen;
     await group.time.pass(HOUR);
@@ -79,7 +79,7 @@ describe("an idle group", () => {
     expect((await observed(group.leader)).asleep).toBe(true);
   });
 
-  test("applies the first write after eviction within a few round trips, because its last leader campaigns at once", async () => {
+  test("applies the first write after eviction quickly, because its last leader campaigns immediately", async () => {
     await startIdleGroup();
     const { leader, platform } = group;
     const { term } = group.seen;
@@ -96,12 +96,12 @@ describe("an idle group", () => {
     expect(group.time.now - begun).toBeLessThan(40);
     expect(group.leader).toBe(leader);
     expect(group.seen.term).toBe(term + 1);
-    // It led the last term, so it asks for votes at once.
+    // The previous leader skips the pre-vote.
     expect(sent).toContain("vote-request");
     expect(sent).not.toContain("pre-vote-request");
   });
 
-  test("wakes with a write at a follower, which names the leader", async () => {
+  test("wakes on a write to a follower, which redirects it to the leader", async () => {
     await startIdleGroup();
     const { leader, followers } = group;
     evict(...NAMES);
@@ -157,7 +157,7 @@ describe("an idle group", () => {
     }
   });
 
-  test("is not idle because of a late heartbeat: after a restart, the end of the log may not be committed", async () => {
+  test("is not reported by a restarted follower that gets a stale heartbeat, since its log may be uncommitted", async () => {
     await startGroup();
     const { leader, followers } = group;
     const [one] = followers;
@@ -176,7 +176,7 @@ describe("an idle group", () => {
     expect((await observed(one)).asleep).toBeUndefined();
   });
 
-  test("may be older than the code: the idle position of older code does not say that the end of the log is committed", async () => {
+  test("does not treat an idle position written by an older release as proof that the log is committed", async () => {
     await startGroup();
     const { leader } = group;
     const isCutOff = ({ from, to }: Call): boolean => from.name === leader || to === leader;
@@ -197,7 +197,7 @@ describe("an idle group", () => {
     expect(await group.time.outcome(group.read(leader))).toMatchObject({ applied_index: index });
   });
 
-  test("has correct metrics, which report it as idle with all members healthy, also after eviction", async () => {
+  test("reports its idle state and healthy replicas correctly in metrics, even after eviction", async () => {
     await startGroup();
     const [lost, ...others] = group.followers;
     const metric = async (name: string, metric: string): Promise<number> => {
@@ -230,7 +230,7 @@ describe("an idle group", () => {
 });
 
 describe("an active group", () => {
-  test("elects a leader at once if all its replicas are interrupted", async () => {
+  test("elects a leader immediately after all its replicas restart", async () => {
     await startGroup();
     await group.apply(EVENT);
     const begun = group.time.now;
@@ -246,7 +246,7 @@ describe("workers", () => {
     worker: { worker_id: "w1", boot_id: "b1", max_concurrent_tasks: 1, circuits: ["merkle"], labels: {} },
   } as const;
 
-  test("without leases let the group become idle, and are not declared dead for heartbeats that they omitted meanwhile", async () => {
+  test("without leases let the cluster go idle, and are not declared dead for missing heartbeats while it is", async () => {
     await startGroup();
     await group.apply(worker);
     await group.time.pass(2 * SLEEP_AFTER_MS);
@@ -257,11 +257,13 @@ describe("workers", () => {
     expect(read).toMatchObject({ result: { items: [{ worker_id: "w1", state: "active" }] } });
   });
 
-  describe("of a pool", () => {
+  describe("in a pool", () => {
     const pool = { ...worker, worker: { ...worker.worker, capabilities: ["phases"] } };
     const state = async () => (await group.time.outcome(group.read(group.leader))) as { result: object };
 
-    /** The pool is registered, and its socket is at an idle group that has just been evicted. */
+    /**
+     * Registers a pool with an open socket, lets the cluster go idle, and evicts the replicas from memory.
+     */
     async function startWithSocket(pinged_at: () => Date): Promise<void> {
       await startGroup();
       await group.apply(pool);
@@ -282,7 +284,7 @@ describe("workers", () => {
       evict(...NAMES);
     }
 
-    test("cost an idle group nothing while their socket is open", async () => {
+    test("cause no calls in an idle cluster while their socket is open", async () => {
       await startWithSocket(() => new Date(Date.now()));
       const before = callsMade();
       await group.time.pass(HOUR);
@@ -296,7 +298,7 @@ describe("workers", () => {
     test.each([
       ["open no socket at the next leader", () => []],
       ["have vanished without closing their socket", () => group.platform.sockets],
-    ])("are declared dead if they %s, and then the group is idle", async (_, sockets) => {
+    ])("are declared dead if they %s, after which the cluster goes idle", async (_, sockets) => {
       let last_ping: Date | undefined;
       await startWithSocket(() => last_ping ?? new Date(Date.now()));
       last_ping = new Date(Date.now());
@@ -308,7 +310,7 @@ describe("workers", () => {
       expect(await state()).toMatchObject({ result: { items: [{ state: "dead" }] } });
     });
 
-    test("keep a lease without a socket, by heartbeats, through a change of leader", async () => {
+    test("keep a lease across a leader change by sending heartbeats, even without a socket", async () => {
       await startGroup();
       await group.apply(pool);
       await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1" }) });
@@ -346,14 +348,14 @@ describe("workers", () => {
     expect(pulled).toMatchObject({ type: "applied", outcome: { leases: [{}] } });
     await group.time.pass(LEASE_MS);
     expect((await observed(group.leader)).asleep).toBeUndefined();
-    // It never beats: it is declared dead, and its lease ends.
+    // The worker never sends a heartbeat, so it is declared dead and loses its lease.
     await group.time.pass(4 * LEASE_MS);
     expect((await observed(group.leader)).asleep).toBe(true);
     const read = await group.time.outcome(group.read(group.leader));
     expect(read).toMatchObject({ result: { items: [{ worker_id: "w1", state: "dead", leases: [] }] } });
   });
 
-  test("lose an expired lease by an alarm after eviction, without any request", async () => {
+  test("lose an expired lease even if no request arrives after eviction, because an alarm wakes the cluster", async () => {
     await startGroup();
     await group.apply(worker);
     await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1" }) });

@@ -1,7 +1,7 @@
 /**
- * Random membership changes and leadership transfers while replicas are destroyed and messages are lost. Afterwards
- * there is one configuration, all its members are healthy and have the same state, and no acknowledged write is
- * missing.
+ * Makes random membership changes and leadership transfers while replicas crash and messages are dropped.
+ * Afterward, the configuration must be stable, all replicas must be healthy and have the same state, and no
+ * acknowledged write may be missing.
  */
 import { afterEach, expect, test } from "vitest";
 import type { Change } from "../../src/protocol/rpc.ts";
@@ -11,7 +11,7 @@ import { EVENT, Group } from "./harness.ts";
 const SHORT_LOG = { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "10", MAX_BATCH_ENTRIES: "4" };
 const POOL = ["coordinator-1", "coordinator-2", "coordinator-3", "coordinator-4", "coordinator-5"] as const;
 const CHANGES = 10;
-/** A replica that was destroyed during the call does not respond. */
+/** Calls need a timeout, because a replica that is destroyed during a call never responds. */
 const TIMEOUT_MS = 2_500;
 const ATTEMPTS_MAX = 40;
 const ANSWERED: ReadonlySet<ChangeAnswer["type"]> = new Set(["changed", "transferred", "change-refused"]);
@@ -37,7 +37,7 @@ function randomChange(): Change {
   }
 }
 
-/** Repeats the call until a leader gives a definite response. */
+/** Retries a membership change until a leader accepts or rejects it. */
 async function make(change: Change): Promise<ChangeAnswer> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const timeout = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), TIMEOUT_MS));

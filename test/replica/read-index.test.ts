@@ -1,4 +1,4 @@
-/** Linearizable reads: what a grant rests on, and how many may wait for one. */
+/** Tests when a replica may serve a linearizable read, and the limit on how many reads can be waiting. */
 import { afterEach, describe, expect, test } from "vitest";
 import { encodeAnswer, type PeerMessage } from "../../src/protocol/codec.ts";
 import { type Grant, ReadIndex } from "../../src/replica/consensus/read-index.ts";
@@ -19,7 +19,7 @@ describe("a linearizable read", () => {
     }
   });
 
-  test("at a follower takes one call to the leader, and no longer after a restart", async () => {
+  test("at a follower needs only one call to the leader, and is still fast after a restart", async () => {
     group = await Group.founded();
     const { platform, time } = group;
     const [name] = group.followers;
@@ -40,13 +40,17 @@ describe("a linearizable read", () => {
   });
 
   /**
-   * The leader is cut off and does not know, because the last answers of one follower are slow. The other follower's
-   * old instance has a pre-vote request on its way to it, while the new one elects another leader that acknowledges a
-   * write. A read then opens a round at the cut-off leader, and the only way for it to the old instance is the
-   * response to that request: leaders of older versions put their heartbeats there, too.
+   * This scenario tries to get a stale read confirmed by a superseded instance.
+   *
+   * The leader is partitioned but hasn't noticed, because one follower's delayed responses are still
+   * arriving. The other follower's old instance has a pre-vote request in flight to the leader. Meanwhile,
+   * its new instance helps elect another leader, which acknowledges a write.
+   *
+   * A read then starts a confirmation round at the old leader. That round could reach the old instance only
+   * in the response to the pre-vote request, where older releases piggyback their heartbeats.
    */
   for (const version of ["this version", "an older one"]) {
-    test(`is not granted by a superseded instance, in the response to a call of its own (leader of ${version})`, async () => {
+    test(`is not confirmed by a superseded instance via a piggybacked heartbeat (leader runs ${version})`, async () => {
       group = await Group.founded();
       const { platform, time, leader, followers, seen } = group;
       const [superseded, slow] = followers;
@@ -77,7 +81,7 @@ describe("a linearizable read", () => {
       };
       const read = group.read(leader);
       await turn();
-      // Held up for so long that its next heartbeat is due when the request arrives.
+      // Stall the leader until its next heartbeat is due, and then deliver the pre-vote request.
       time.skip(80);
       const request = platform.kept.at(-1);
       const carried = (await request?.deliver()) ?? [];
@@ -89,13 +93,14 @@ describe("a linearizable read", () => {
       else expect(outcome).toMatchObject({ type: "not-leader" });
       expect(carried.map(({ type }) => type)).toEqual(["pre-vote-response"]);
       expect(heartbeats.map(({ type }) => type)).toEqual(["heartbeat"]);
-      // The scenario is what it claims to be: the old instance took part, and could not find out that it is old.
+      // Sanity check: the old instance took part without touching storage, so it couldn't know that it was
+      // superseded.
       expect(old).toMatchObject({ superseded: true, destroyed: false, touches });
     });
   }
 });
 
-/** Makes the read index of a follower. `askLeader` is its question to the leader. */
+/** Creates a follower's `ReadIndex`, with `askLeader` standing in for its call to the leader. */
 function readsOf(askLeader: () => Promise<Grant>): ReadIndex {
   return new ReadIndex({
     ...startedCore(),
@@ -110,7 +115,8 @@ test("a read at a follower does not share an earlier request to the leader, whic
   const answers = [first.promise, Promise.resolve<Grant>({ type: "granted", index: 8 })];
   const reads = readsOf(() => answers.shift() ?? Promise.reject(new Error("a third question")));
   const before = reads.grant();
-  // Acknowledged now, after the leader may have granted the first read.
+  // Suppose that entry 8 is acknowledged here, after the leader granted the first read. The second read must
+  // see it.
   const after = reads.grant();
   first.resolve({ type: "granted", index: 7 });
   expect(await Promise.all([before, after])).toEqual([
@@ -124,7 +130,7 @@ describe("reads that wait", () => {
   const granted: Grant = { type: "granted", index: 1 };
   const full = { type: "unavailable", code: "overloaded" };
 
-  /** How many of `promises` are settled without time passing. */
+  /** Counts the promises that resolve without any time passing. */
   async function settled(promises: readonly Promise<unknown>[]): Promise<number> {
     let count = 0;
     for (const promise of promises) void promise.then(() => count++);

@@ -1,4 +1,4 @@
-/** Replicas with failures must not report that they are ready, healthy or the leader. */
+/** Tests that failing replicas don't claim to be ready, healthy or the leader. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Leadership } from "../../src/protocol/rpc.ts";
 import { Applier } from "../../src/replica/consensus/apply.ts";
@@ -23,7 +23,7 @@ async function look<Result>(name: string, what: string): Promise<Result> {
 }
 const healthOf = (name: string) => look<Health>(name, "health");
 
-/** What `/readyz` goes by. */
+/** Determines readiness in the same way as `/readyz`. */
 async function ready(): Promise<boolean> {
   const looks = NAMES.map((name) =>
     group.call<{ result: Leadership }>(name, "/observe", { what: "leadership" }),
@@ -32,13 +32,13 @@ async function ready(): Promise<boolean> {
   return seen.some((one) => one.ready) || seen.filter((one) => one.asleep === true).length >= 2;
 }
 
-/** As the router does it: it asks one replica after the other. */
+/** Sends a write that is expected to fail to every replica, as the router would. */
 function writeInVain(): void {
   const command = { v: 1, id: "in-vain", ...EVENT };
   for (const name of NAMES) void group.call(name, "/propose", { command }).catch(() => undefined);
 }
 
-/** The platform takes all out of memory. */
+/** Evicts all replicas from memory. */
 function evict(): void {
   for (const name of NAMES) group.platform.instance(name).destroy();
 }
@@ -69,7 +69,7 @@ describe("a group that cannot wake", () => {
     }
     expect(tries).toBeGreaterThanOrEqual(3);
     expect(tries).toBeLessThanOrEqual(NAMES.length * 4);
-    // If another attempt is due, this look begins it.
+    // If another retry is due, this readiness check triggers it.
     await ready();
     evict();
     for (const name of NAMES) {
@@ -87,7 +87,7 @@ describe("a group that cannot wake", () => {
     expect(await ready()).toBe(true);
   });
 
-  test("because every replica fails as soon as it has a leader is not ready", async () => {
+  test("is not ready if every replica crashes as soon as a leader is elected", async () => {
     await idle();
     const { term } = group.seen;
     const { apply } = Applier.prototype;
@@ -107,7 +107,7 @@ describe("a group that cannot wake", () => {
       await group.time.pass(1_000);
     }
     failing.mockRestore();
-    // One that has failed three times is not started for a minute.
+    // After three failures, a replica waits a minute before restarting.
     await group.time.pass(60_000);
     await ready();
     await group.time.pass(1_000);
@@ -129,7 +129,7 @@ test("a group that was restarted while it was active elects a leader on a status
   expect(await ready()).toBe(true);
 });
 
-test("a group that is restarted again and again while it is active is ready soon after each restart", async () => {
+test("an active cluster that restarts repeatedly is ready soon after each restart", async () => {
   group = await Group.founded({ variables: { ...VARIABLES, SLEEP_AFTER_MS: "60000" } });
   for (let restart = 0; restart < 3; restart++) {
     evict();
@@ -157,7 +157,7 @@ test("a replica that has failed and was not restarted is unhealthy, and its lead
   group = await Group.founded({ variables: { ...VARIABLES, SLEEP_AFTER_MS: "0" } });
   await group.apply(EVENT);
   for (const name of group.followers) group.platform.instance(name).destroy = () => undefined;
-  // The leader has applied it: the next one to do so is a follower.
+  // The leader has already applied the entry, so the next call to `apply` comes from a follower.
   vi.spyOn(Applier.prototype, "apply").mockImplementationOnce(() => {
     throw new Error("disk I/O error");
   });

@@ -1,6 +1,6 @@
 /**
- * A later version has one kind of record more. Here it is added as that version would: by one line in the list of
- * kinds.
+ * Tests compatibility with a future release that adds a record kind. We simulate that release by adding an
+ * entry to RECORD_KINDS, just as it would.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { RECORD_KINDS, type StoredTable } from "../../src/replica/storage/record-kinds.ts";
@@ -18,7 +18,10 @@ afterEach(removeKind);
 
 const EVENT = [1, "of the version before"] as const;
 
-/** State of this version, in which the later one has stored a record of its new kind. */
+/**
+ * Creates storage with the current release, and then adds a record of the new kind as the future release
+ * would.
+ */
 function upgraded(): ReplicaStorage {
   const side = new ReplicaStorage();
   side.checkpoint([EVENT]);
@@ -29,7 +32,7 @@ function upgraded(): ReplicaStorage {
 }
 
 describe("a new kind of record", () => {
-  test("needs no new version: older state opens, and a snapshot carries the new records", async () => {
+  test("needs no new storage format: existing state opens, and snapshots include the new records", async () => {
     const from = upgraded();
     from.store.openRecords();
     const into = new ReplicaStorage();
@@ -38,7 +41,7 @@ describe("a new kind of record", () => {
     expect(stagedRecords(into)).toContain('quotas range {"v":1,"name":"range"}');
   });
 
-  test("is refused by older code that would open the state: the record is still there", () => {
+  test("makes an older release refuse to open the state, without deleting the record", () => {
     const { disk } = upgraded();
     removeKind();
     expect(() => new Store(storageOn(disk))).toThrow(
@@ -47,7 +50,7 @@ describe("a new kind of record", () => {
     expect(disk.exec("SELECT body FROM quotas_0", []).rows).toHaveLength(1);
   });
 
-  test("without records does not keep older code from opening the state", () => {
+  test("does not stop an older release from opening the state while its table is empty", () => {
     const { disk } = upgraded();
     disk.exec("DELETE FROM quotas_0", []);
     removeKind();
@@ -55,7 +58,7 @@ describe("a new kind of record", () => {
   });
 });
 
-describe("a replica with older code that is sent a snapshot with a new kind of record", () => {
+describe("an older replica that receives a snapshot with an unknown record kind", () => {
   const page = new SegmentWriter(1_000_000);
   page.add(QUOTAS as Table, "range", { text: "{}" });
   const [{ number, body } = { number: 0, body: "" }] = page.finish();
@@ -64,31 +67,34 @@ describe("a replica with older code that is sent a snapshot with a new kind of r
     "in pages": ["live", ["live", number, body]],
   } as const;
 
-  test.each(Object.entries(ROWS))("names it, and keeps the state that it has: %s", async (_, [step, row]) => {
-    const group = await Group.founded({ variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
-    try {
-      const { platform, time, logs } = group;
-      const [away] = group.followers;
-      await group.apply({ type: "append-event", kind: "noted", body: "{}" });
-      await time.pass(500);
-      await group.fault(away, "stop");
-      const stop = group.load(4);
-      await time.pass(2_000);
-      stop();
-      platform.garble = ({ path, text }, answer) =>
-        path === "/peer/transfer" && text.includes(`"type":"${step}"`)
-          ? answer.replace('"rows":[', `"rows":[${JSON.stringify(row)},`)
-          : answer;
-      await group.fault(away, "start");
-      const refusal = /snapshot: .* not installed: .* records of kind quotas: upgrade this replica/;
-      await time.until("it says so", 20_000, () => logs.some((line) => refusal.test(line)));
-      const { result } = await time.outcome(
-        group.call<{ result: { event_count: number } }>(away, "/observe", { what: "status" }),
-      );
-      expect(result.event_count).toBeGreaterThan(0);
-      expect(logs.filter((line) => line.includes("stopping this instance"))).toEqual([]);
-    } finally {
-      group.release();
-    }
-  });
+  test.each(Object.entries(ROWS))(
+    "logs the kind and keeps its current state (records %s)",
+    async (_, [step, row]) => {
+      const group = await Group.founded({ variables: { CHECKPOINT_ENTRIES: "10", LOG_TAIL_ENTRIES: "0" } });
+      try {
+        const { platform, time, logs } = group;
+        const [away] = group.followers;
+        await group.apply({ type: "append-event", kind: "noted", body: "{}" });
+        await time.pass(500);
+        await group.fault(away, "stop");
+        const stop = group.load(4);
+        await time.pass(2_000);
+        stop();
+        platform.garble = ({ path, text }, answer) =>
+          path === "/peer/transfer" && text.includes(`"type":"${step}"`)
+            ? answer.replace('"rows":[', `"rows":[${JSON.stringify(row)},`)
+            : answer;
+        await group.fault(away, "start");
+        const refusal = /snapshot: .* not installed: .* records of kind quotas: upgrade this replica/;
+        await time.until("it says so", 20_000, () => logs.some((line) => refusal.test(line)));
+        const { result } = await time.outcome(
+          group.call<{ result: { event_count: number } }>(away, "/observe", { what: "status" }),
+        );
+        expect(result.event_count).toBeGreaterThan(0);
+        expect(logs.filter((line) => line.includes("stopping this instance"))).toEqual([]);
+      } finally {
+        group.release();
+      }
+    },
+  );
 });

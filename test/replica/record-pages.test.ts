@@ -1,4 +1,7 @@
-/** Released code reads segments up to version 3. It must get them during a deployment, and none that it would misread. */
+/**
+ * Tests the versions of the segment format. Older releases read only up to version 3, so they must keep
+ * receiving that version during a rolling upgrade, and never a segment that they would misread.
+ */
 import { expect, test } from "vitest";
 import { contentOf, readSegment, SegmentWriter } from "../../src/replica/storage/record-pages.ts";
 import { Machine, taskOf } from "../state-machine/machine.ts";
@@ -14,14 +17,14 @@ function segmentOf({ coordinator, records }: Machine): string {
 test.each([
   [7, 3],
   [8, 4],
-])("by rules %i a segment has version %i", (rules, version) => {
+])("state machine version %i writes segments in format version %i", (rules, version) => {
   const machine = new Machine();
   machine.v = rules;
   machine.submit({ task_id: "t" });
   expect(segmentOf(machine)).toContain(`{"v":${version},"entries":`);
 });
 
-test("an index entry keeps needs and turns, with an owner or without", () => {
+test("a task's index entry preserves needs and takes_turns, with or without an owner", () => {
   const machine = new Machine();
   machine.submit({ task_id: "a", requires: { size: "large", gpu: "yes" } });
   machine.apply({

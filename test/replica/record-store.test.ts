@@ -1,4 +1,7 @@
-/** Records in tables equal those in memory after every checkpoint and restart, and need few rows. */
+/**
+ * Tests that the SQLite record store matches the in-memory one after any checkpoint or restart, and that it
+ * writes few rows.
+ */
 import { describe, expect, test } from "vitest";
 import { RecordStore } from "../../src/replica/storage/record-store.ts";
 import { Store } from "../../src/replica/storage/store.ts";
@@ -17,7 +20,7 @@ const CONFIGURATION = { type: "stable", voters: ["a"], learners: [] } as const;
 
 describe("records in tables", () => recordsSuite(() => new RecordStore(storageOn(new Disk()).sql, 0)));
 
-test("keys come in order, whichever of their changes a checkpoint has written", () => {
+test("keys are listed in order, whether or not their changes have been checkpointed", () => {
   const step = fc.tuple(
     fc.constantFrom("put", "put", "delete", "write"),
     fc.nat(9),
@@ -38,7 +41,7 @@ test("keys come in order, whichever of their changes a checkpoint has written", 
   );
 });
 
-/** A store on a disk, with a checkpoint whenever it is asked for. */
+/** A disk-backed store that a test can checkpoint and restart on demand. */
 class Stored {
   readonly #disk = new Disk();
   store = this.#open();
@@ -131,7 +134,7 @@ test("the state machine gives the same results with tables as in memory, with an
 test("results of earlier commands are found after checkpoints and restarts", () => {
   const stored = new Stored();
   let machine = new Machine(stored.store.records);
-  // Each fortieth names so many tasks that it has a bucket of its own.
+  // Every 40th command is a batch whose result is large enough to get its own bucket.
   const body = (nth: number): CommandBody =>
     nth % 40 === 17
       ? {
@@ -173,7 +176,7 @@ const pick = (task: OpenTask) => {
   return { ...first, input_bytes, priority, created_at, not_before, deadline, tags };
 };
 
-describe("a task that waits", () => {
+describe("a waiting task", () => {
   const waiting: TaskRecord = {
     ...task(1, "scheduled"),
     input: { text: "ä𝄞\n\u2028" },
@@ -200,7 +203,7 @@ describe("a task that waits", () => {
   const all = [waiting, ...others];
   const changed = all.map(({ task_id }) => ({ table: "tasks" as const, key: task_id }));
 
-  test("is found by its index entries and read completely, before and after a checkpoint and a restart", () => {
+  test("can be listed from the index and read in full, before and after a checkpoint and a restart", () => {
     const stored = new Stored();
     for (const one of all) stored.store.records.put("tasks", one.task_id, one);
     const look = (unread: boolean): void => {
@@ -208,7 +211,7 @@ describe("a task that waits", () => {
       const heads = [...records.openTasks()];
       expect(heads.map((head) => pick(head))).toEqual(all.map((one) => pick(one)));
       expect(heads.map((head) => "input" in head)).toEqual(all.map(() => !unread));
-      // Errors of attempts are long, and are read when the task is asked for.
+      // Attempt errors are long, so the index omits them. They are loaded only with the full task.
       expect(JSON.stringify(heads).includes("at main")).toBe(!unread);
       const workers = heads.map(({ attempts }) => new Set(attempts.map(({ worker_id }) => worker_id)));
       expect(workers).toEqual([new Set(), new Set(["w1", "w2"]), new Set()]);
@@ -228,7 +231,7 @@ describe("a task that waits", () => {
   });
 });
 
-test("a worker whose record is larger than a row is there after checkpoints and a restart", () => {
+test("a worker record that is larger than a row survives checkpoints and restarts", () => {
   const stored = new Stored();
   const worker: WorkerRecord = {
     v: 1,
@@ -252,7 +255,7 @@ test("a worker whose record is larger than a row is there after checkpoints and 
   }
   stored.restart();
   expect(stored.store.records.get("workers", "w")).toEqual({ ...worker, registered_at: 9 });
-  // Nine copies have four parts each: outdated ones are deleted with theirs.
+  // We wrote nine versions of four parts each. The parts of outdated versions must be deleted with them.
   expect(stored.rowsIn("long_0")).toBeLessThanOrEqual(20);
 });
 
@@ -288,7 +291,7 @@ describe("rows written", () => {
   const numbers = Array.from({ length: 500 }, (_, at) => at + 1);
   const keys = numbers.map((number) => ({ table: "tasks" as const, key: `task-${number}` }));
 
-  test("open tasks of a checkpoint share a row or two, ended ones have a row each", () => {
+  test("a checkpoint packs unfinished tasks into a row or two, and writes one row per finished task", () => {
     const stored = new Stored();
     for (const number of numbers)
       stored.store.records.put("tasks", `task-${number}`, task(number, "pending"));
@@ -362,7 +365,7 @@ describe("rows written", () => {
   test.each([
     ["the oldest task stays", (sequence: number) => sequence === 0],
     ["one task in each row stays", (sequence: number) => sequence % 512 === 7],
-  ])("the arrivals of deleted tasks are removed if %s, also with restarts", (_, stays) => {
+  ])("deleted tasks are removed from the arrival index across restarts, even if %s", (_, stays) => {
     const stored = new Stored();
     const all = Array.from({ length: 5_000 }, (_, sequence) => sequence);
     for (const sequence of all)
@@ -380,7 +383,7 @@ describe("rows written", () => {
     expect(stored.rowsIn("arrivals_0")).toBeLessThanOrEqual(all.filter(stays).length + 1);
   });
 
-  test("a search finds small and large tasks, in memory and in rows, and parses no text that cannot match", () => {
+  test("a search finds small and large tasks in memory and on disk, without parsing rows that can't match", () => {
     const stored = new Stored();
     const tasks = Array.from({ length: 300 }, (_, at) => ({
       ...task(at, at % 7 === 0 ? "pending" : "completed"),

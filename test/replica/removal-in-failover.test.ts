@@ -1,4 +1,4 @@
-/** Removals that meet a change of the leader, in virtual time. */
+/** Tests replica removals that overlap with a leader change, in virtual time. */
 import { afterEach, expect, test } from "vitest";
 import type { ChangeAnswer } from "../../src/replica/membership/leadership-transfer.ts";
 import { EVENT, Group, submission } from "./harness.ts";
@@ -14,7 +14,7 @@ const waitAt = (name: string) => {
   group.call(name, "/read", { query, consistency: "stale", wait_ms: 60_000 }).catch(() => {});
 };
 
-test("a removal ends within the router's time, although the leader changes while a client waits", async () => {
+test("a removal finishes within the router's timeout, even if the leader changes while a client is long-polling", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "0" } });
   const { time, platform } = group;
   await group.apply(submission(1));
@@ -22,12 +22,12 @@ test("a removal ends within the router's time, although the leader changes while
   waitAt(leaving);
   await time.pass(100);
   const began = time.now;
-  // The successor is cut off for two seconds, twenty seconds into its wait.
+  // Twenty seconds into waiting for the old leader to drain, the new leader is partitioned for two seconds.
   setTimeout(() => isolate(group.leader), 20_000);
   setTimeout(() => Object.assign(platform, { fate: () => "arrives" }), 22_000);
   let answer: ChangeAnswer | undefined;
   const asked = new Set<string>();
-  // As the router does: it calls each new leader, and says how long it will still wait.
+  // Like the router, call each new leader and pass it the remaining time.
   while (answer?.type !== "changed" && time.now < began + 90_000) {
     const { leader } = group.seen;
     if (leader !== undefined && !asked.has(leader)) {
@@ -44,7 +44,7 @@ test("a removal ends within the router's time, although the leader changes while
   expect(time.now - began).toBeLessThan(40_000);
 });
 
-test("a `retire` that arrives after its addressee was elected does not stop the new leader", async () => {
+test("a delayed `retire` request does not stop a replica that has since been elected leader", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "0" } });
   const { platform, time, leader } = group;
   const [leaving, other] = group.followers;

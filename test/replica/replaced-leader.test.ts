@@ -1,6 +1,6 @@
 /**
- * What workers are told by a leader that was replaced and has not noticed: its process was suspended meanwhile. Its tables lack the
- * newest registrations and leases.
+ * Tests how a deposed leader responds to workers before it notices that it was replaced while suspended. Its
+ * state is missing the latest registrations and leases.
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Declined, HeartbeatResult } from "../../src/protocol/rpc.ts";
@@ -35,17 +35,17 @@ function beat(worker_id: string, boot_id: string, ...lease_ids: readonly string[
   return group.time.outcome(group.call<Heard>(replaced, "/heartbeat", { worker_id, boot_id, leases }));
 }
 
-test("a worker that has registered since is not told that it is unknown", async () => {
+test("a deposed leader does not tell a newly registered worker that it is unknown", async () => {
   await group.apply(register("new", "b1"));
   expect(await beat("new", "b1")).toMatchObject({ type: "not-leader" });
 });
 
-test("a worker that was restarted since is not told that another process has replaced it", async () => {
+test("a deposed leader does not tell a restarted worker that another process has replaced it", async () => {
   await group.apply(register("restarted", "b2"));
   expect(await beat("restarted", "b2")).toMatchObject({ type: "not-leader" });
 });
 
-test("a worker is not told that a lease which it got since is lost", async () => {
+test("a deposed leader does not tell a worker that a lease from the new leader is lost", async () => {
   await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1" }) });
   const pulled = await group.time.outcome(
     group.pull({ worker_id: "working", boot_id: "b1", max: 1, wait_ms: 0 }),
@@ -55,12 +55,12 @@ test("a worker is not told that a lease which it got since is lost", async () =>
   expect(await beat("working", "b1", lease?.lease_id ?? "")).toMatchObject({ type: "not-leader" });
 });
 
-test("a worker that has registered since is not refused when it pulls or waits for tasks", async () => {
+test("a deposed leader does not reject a newly registered worker's pull or socket as unknown", async () => {
   await group.apply(register("new", "b1"));
   const pull = { command_id: "c1", worker_id: "new", boot_id: "b1", max: 1, wait_ms: 0 };
   const waits = group.platform.fetch(replaced, "/hints?worker_id=new&boot_id=b1", "");
   const pulled = await group.time.outcome(group.call<Heard>(replaced, "/pull", pull));
-  // The router sends the same pull to the new leader.
+  // This response makes the router retry the pull at the new leader.
   expect(pulled).toMatchObject({ type: "outcome-unknown" });
   expect(await (await group.time.outcome(waits)).json()).toMatchObject({ type: "not-leader" });
 });

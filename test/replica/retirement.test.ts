@@ -1,4 +1,7 @@
-/** What replicas do after a deployment with another `CLUSTER_ID` or `JURISDICTION`, and where their stubs lead. */
+/**
+ * Tests how replicas behave after a deployment changes `CLUSTER_ID` or `JURISDICTION`, and how stubs and
+ * location hints are configured.
+ */
 import { afterEach, describe, expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { stubsOf } from "../../src/protocol/stubs.ts";
@@ -14,13 +17,13 @@ describe("after a deployment", () => {
   const namesIn = (jurisdiction: string) =>
     NAMES.map((name) => (jurisdiction ? `${name}@${jurisdiction}` : name));
 
-  /** Every instance starts anew, with these variables. */
+  /** Simulates a deployment by restarting all instances with the changed settings. */
   function deploy(changed: Record<string, string>): void {
     Object.assign(variables, changed);
     group.platform.kill();
   }
 
-  /** What the router finds in this jurisdiction. */
+  /** Returns the health that a router would see for the replicas in this jurisdiction. */
   async function healthIn(jurisdiction: string): Promise<{ status: string; reason?: string }> {
     const routed = new Routed(group);
     const names = namesIn(jurisdiction);
@@ -29,7 +32,7 @@ describe("after a deployment", () => {
     return routed.observe(names[0] ?? "", "health");
   }
 
-  test("with another CLUSTER_ID the old replicas call nobody and set no alarm, until the old one is back", async () => {
+  test("that changes CLUSTER_ID, the old replicas make no calls and set no alarms until it is changed back", async () => {
     variables = {};
     group = await Group.founded({ variables });
     await new Routed(group).submit("later", { delay_ms: 60_000 });
@@ -54,22 +57,27 @@ describe("after a deployment", () => {
     ["", "eu", "created without JURISDICTION"],
     ["eu", "", "created with JURISDICTION=eu"],
     ["eu", "us", "created with JURISDICTION=eu"],
-  ])("a change of JURISDICTION from '%s' to '%s' founds no second cluster", async (from, to, reason) => {
-    variables = { JURISDICTION: from };
-    group = new Group({ variables });
-    expect(await healthIn(from)).toMatchObject({ status: "healthy" });
-    deploy({ JURISDICTION: to });
-    expect(await healthIn(to)).toMatchObject({
-      status: "unhealthy",
-      reason: expect.stringContaining(reason),
-    });
-    await expect(group.call(namesIn(from)[0] ?? "", "/observe", { what: "health" })).rejects.toThrow(reason);
-    deploy({ JURISDICTION: from });
-    expect(await healthIn(from)).toMatchObject({ status: "healthy" });
-    expect(group.logs.filter((line) => line.includes("bootstrap: founded"))).toHaveLength(1);
-  });
+  ])(
+    "changing JURISDICTION from '%s' to '%s' does not bootstrap a second cluster",
+    async (from, to, reason) => {
+      variables = { JURISDICTION: from };
+      group = new Group({ variables });
+      expect(await healthIn(from)).toMatchObject({ status: "healthy" });
+      deploy({ JURISDICTION: to });
+      expect(await healthIn(to)).toMatchObject({
+        status: "unhealthy",
+        reason: expect.stringContaining(reason),
+      });
+      await expect(group.call(namesIn(from)[0] ?? "", "/observe", { what: "health" })).rejects.toThrow(
+        reason,
+      );
+      deploy({ JURISDICTION: from });
+      expect(await healthIn(from)).toMatchObject({ status: "healthy" });
+      expect(group.logs.filter((line) => line.includes("bootstrap: founded"))).toHaveLength(1);
+    },
+  );
 
-  test("with JURISDICTION, nothing but its name is stored outside it", async () => {
+  test("with JURISDICTION set, only the jurisdiction's name is stored outside it", async () => {
     variables = { JURISDICTION: "eu" };
     group = new Group({ variables });
     await healthIn("eu");
@@ -81,14 +89,14 @@ describe("after a deployment", () => {
   });
 });
 
-test("a stub does not let the platform repeat calls", () => {
+test("stubs disable the platform's automatic retries", () => {
   const namespace = { idFromName: (name: string) => name, get: (_: string, options?: object) => options };
   const getStub = stubsOf(namespace, parseConfiguration({ LOCATION_HINTS: "weur,eeur,wnam" }));
   expect(getStub("coordinator-2")).toEqual({ retry: { maxRetries: 0 }, locationHint: "eeur" });
   expect(getStub("coordinator-9")).toEqual({ retry: { maxRetries: 0 } });
 });
 
-test("replicas whose hints may lead to one region share its memory", () => {
+test("the memory limit is split between replicas whose location hints may resolve to the same region", () => {
   const memory = (LOCATION_HINTS: string) =>
     recordLimits(parseConfiguration({ LOCATION_HINTS })).memory_bytes;
   for (const hints of ["sam,enam,wnam", "apac,apac-ne,oc", "afr,weur,oc", "weur,weur,oc"])
@@ -97,7 +105,7 @@ test("replicas whose hints may lead to one region share its memory", () => {
     expect(memory(hints), hints).toBe(3 * memory(""));
 });
 
-test("a hint outside the jurisdiction is refused", () => {
+test("a location hint outside the jurisdiction is rejected", () => {
   expect(() => parseConfiguration({ JURISDICTION: "eu", LOCATION_HINTS: "weur,eeur,wnam" })).toThrow(
     "limited to weur and eeur",
   );

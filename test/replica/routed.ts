@@ -1,11 +1,14 @@
-/** What clients and a worker do with a group in virtual time, through calls that look for the leader as the router does. */
+/**
+ * Client and worker operations for a cluster in virtual time. Each call finds the leader and retries, as the
+ * router does.
+ */
 import type { Answer, Declined, TaskView } from "../../src/protocol/rpc.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
 import type { SubmitTask } from "../../src/state-machine/commands.ts";
 import { taskOf } from "../state-machine/machine.ts";
 import { type Body, type Group, NAMES } from "./harness.ts";
 
-/** As long as the router tries. */
+/** How long a call is retried, which matches the router's timeout. */
 const FORWARD_MS = 5_000;
 const ATTEMPT_MS = 1_500;
 const WORKER = { worker_id: "w", boot_id: "b" } as const;
@@ -20,7 +23,10 @@ export class Routed {
     this.#group = group;
   }
 
-  /** Throws if no replica answers in time, or if one refuses the call with an answer that the router passes on. */
+  /**
+   * Tries the replicas until one serves the call. Throws on timeout, or if a replica is overloaded, which the
+   * router would report to the client.
+   */
   async #forward<Result>(path: string, body: unknown): Promise<Result> {
     const { time, seen } = this.#group;
     const until = time.now + FORWARD_MS;
@@ -57,7 +63,7 @@ export class Routed {
     return this.pull();
   }
 
-  /** The lease that the worker gets for the first task. */
+  /** Registers the worker, pulls the next task, and returns the lease ID. */
   async pull(): Promise<string> {
     const worker = { ...WORKER, max_concurrent_tasks: 2, circuits: ["merkle"], labels: {} };
     await this.write({ type: "register-worker", worker });
@@ -68,7 +74,7 @@ export class Routed {
     return lease_id;
   }
 
-  /** What the leader tells the worker about this lease. */
+  /** Sends a heartbeat for a lease, and returns the leader's directive. */
   async heartbeat(lease_id: string): Promise<string | undefined> {
     type Beat = Answer<{ leases: { directive: string }[] }>;
     const { result } = await this.#forward<Beat>("/heartbeat", { ...WORKER, leases: [{ lease_id }] });

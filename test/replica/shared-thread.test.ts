@@ -1,11 +1,14 @@
-/** A group whose replicas share a thread, as in a local cluster. */
+/** Tests a cluster whose replicas share a thread, as they do in local development. */
 import { afterEach, expect, test } from "vitest";
 import { EVENT, Group, NAMES } from "./harness.ts";
 
 let group: Group;
 afterEach(() => group.release());
 
-/** Messages with entries to each follower while `work` runs, the fewest first. */
+/**
+ * Counts the non-empty appends that each follower receives during `work`. Returns the counts in ascending
+ * order.
+ */
 async function appendsDuring(work: () => Promise<void>): Promise<readonly number[]> {
   const appends = new Map(group.followers.map((name) => [name, 0]));
   const { watch } = group.platform;
@@ -26,7 +29,7 @@ async function writeTwenty(): Promise<void> {
   for (let count = 0; count < 20; count++) await group.apply(EVENT);
 }
 
-test("one follower gets each write at once, and the other several together", async () => {
+test("one follower receives each write immediately, and the other receives them in batches", async () => {
   group = await Group.founded({ sharedThread: true });
   const [few = 0, all] = await appendsDuring(writeTwenty);
   expect(all).toBe(20);
@@ -45,7 +48,7 @@ test("a linearizable read at any replica includes the last write", async () => {
       const begun = group.time.now;
       const read = await group.time.outcome(group.read(name));
       expect(read.type === "answer" && read.applied_index).toBeGreaterThanOrEqual(index);
-      // It does not wait until entries are due.
+      // The read must not wait for the lagging follower's next batch.
       expect(group.time.now - begun).toBeLessThan(15);
     }
   }

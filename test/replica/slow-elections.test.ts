@@ -1,4 +1,4 @@
-/** Elections on Cloudflare over slow networks, in virtual time. */
+/** Tests elections on Cloudflare over slow networks, in virtual time. */
 import { afterEach, expect, test } from "vitest";
 import { Group } from "./harness.ts";
 
@@ -16,20 +16,17 @@ test.each([
   ["cloudflare", 1_200],
   ["cloudflare", 2_400],
   ["geo", 3_400],
-])(
-  "with the profile %s and round trips of %s ms, a lost leader is replaced",
-  async (PROFILE, round_trip_ms) => {
-    group = await Group.founded({ variables: { PROFILE, SLEEP_AFTER_MS: "0" } });
-    const { time, seen, platform } = group;
-    const [old, began, { commit }] = [group.leader, time.now, seen];
-    platform.latency = () => round_trip_ms / 2;
-    isolate(old);
-    await time.until("a leader that commits", 60_000, () => seen.leader !== old && seen.commit > commit);
-    expect(time.now - began).toBeLessThan(45_000);
-  },
-);
+])("a failed leader is replaced (%s profile, %s ms round trips)", async (PROFILE, round_trip_ms) => {
+  group = await Group.founded({ variables: { PROFILE, SLEEP_AFTER_MS: "0" } });
+  const { time, seen, platform } = group;
+  const [old, began, { commit }] = [group.leader, time.now, seen];
+  platform.latency = () => round_trip_ms / 2;
+  isolate(old);
+  await time.until("a leader that commits", 60_000, () => seen.leader !== old && seen.commit > commit);
+  expect(time.now - began).toBeLessThan(45_000);
+});
 
-test("a group whose network heals after a long outage soon has a leader", async () => {
+test("a cluster elects a leader soon after a long network outage ends", async () => {
   const took: number[] = [];
   for (let seed = 1; seed <= 6; seed++) {
     group = await Group.founded({ seed, variables: { SLEEP_AFTER_MS: "0" } });

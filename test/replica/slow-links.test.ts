@@ -1,6 +1,7 @@
 /**
- * Hosts on thin lines and far apart, in virtual time. A line here only delays large texts: it drops no packets, and short calls pass
- * at once. `npm run trial -- slow-links` has real TCP.
+ * Tests hosts on low-bandwidth and high-latency links, in virtual time. The simulated link only delays large
+ * payloads. It drops no packets, and small calls never queue behind large ones. For real TCP, run
+ * `npm run trial -- slow-links`.
  */
 import { createHash } from "node:crypto";
 import { afterEach, describe, expect, test, vi } from "vitest";
@@ -25,7 +26,8 @@ afterEach(() => {
 });
 
 async function hosts(PROFILE: string, variables = {}): Promise<void> {
-  // WebCrypto hashes on another thread, and virtual time would run on meanwhile.
+  // Hash synchronously. WebCrypto uses another thread, and virtual time would race ahead while we waited for
+  // it.
   vi.spyOn(crypto.subtle, "digest").mockImplementation(async (algorithm, data) => {
     const bytes = ArrayBuffer.isView(data) ? (data as Uint8Array) : new Uint8Array(data);
     return new Uint8Array(createHash(String(algorithm)).update(bytes).digest()).buffer;
@@ -33,7 +35,10 @@ async function hosts(PROFILE: string, variables = {}): Promise<void> {
   group = await Group.founded({ onHosts: true, variables: { PROFILE, SLEEP_AFTER_MS: "0", ...variables } });
 }
 
-/** A large call takes `transfer_ms`, and never arrives if its caller gives up before. Returns the large calls. */
+/**
+ * Simulates a low-bandwidth link, on which a large call takes `transfer_ms` and is dropped if the caller
+ * aborts first. Returns an array that collects the large calls.
+ */
 function thinLine(transfer_ms: number, round_trip_ms = 20): readonly Call[] {
   const { platform, time } = group;
   const large: Call[] = [];
@@ -49,7 +54,10 @@ function thinLine(transfer_ms: number, round_trip_ms = 20): readonly Call[] {
   return large;
 }
 
-/** A client that makes one attempt at the router of this host. Large answers from other hosts take `answer_ms`. */
+/**
+ * Creates a client, without retries, for this host's router. Large responses from other hosts take
+ * `answer_ms` to arrive.
+ */
 function clientAt(host: string, answer_ms = 0) {
   const network = {
     async fetch(url: string, { body }: { readonly body?: string }): Promise<Response> {
@@ -81,13 +89,13 @@ const register = () =>
     clientAt(group.leader).circuits.put("large", { system: "sp1", program_vkey: `0x00${"b".repeat(62)}` }),
   );
 
-describe("on a thin line", () => {
+describe("on a low-bandwidth link", () => {
   test.each([
     ["geo", 300, 4_000],
     ["geo", 300, 16_000],
     ["balanced", 20, 4_000],
   ])(
-    "with the profile %s, round trips of %s ms and a transfer of %s ms, a large task is sent once and accepted",
+    "a large task is sent only once and accepted (%s profile, %s ms round trips, %s ms transfer)",
     async (profile, round_trip_ms, transfer_ms) => {
       await hosts(profile);
       await register();
@@ -104,7 +112,7 @@ describe("on a thin line", () => {
     },
   );
 
-  test("no replica is called stuck while a large entry is on its way", async () => {
+  test("all replicas stay healthy while a large entry is in transit", async () => {
     await hosts("balanced");
     await register();
     thinLine(8_000);
@@ -115,7 +123,7 @@ describe("on a thin line", () => {
     await group.time.pass(2_000);
   });
 
-  test("replicas that a large entry never reaches are called stuck, although heartbeats arrive", async () => {
+  test("replicas stop reporting healthy if a large entry never arrives, even though heartbeats do", async () => {
     await hosts("balanced");
     await register();
     group.platform.fate = ({ text }) => (isLarge(text) ? "kept" : "arrives");
@@ -147,7 +155,7 @@ describe("on a thin line", () => {
     expect(await heartbeatsIn3s()).toBe(10);
   });
 
-  test("a transfer to a follower that falls silent is given up within the usual second", async () => {
+  test("a transfer to an unresponsive follower is aborted after the usual one-second timeout", async () => {
     await hosts("balanced");
     await register();
     const { platform, time } = group;
@@ -164,7 +172,7 @@ describe("on a thin line", () => {
     await time.pass(5_000);
   });
 
-  test("a large call that is lost while heartbeats arrive is repeated", async () => {
+  test("a lost large call is retried, even though heartbeats keep arriving", async () => {
     await hosts("balanced");
     await register();
     const { platform, time } = group;
@@ -177,7 +185,7 @@ describe("on a thin line", () => {
     expect(await within(25_000, group.propose(EVENT))).toMatchObject({ type: "applied" });
   });
 
-  test("a leader that falls silent during a transfer is replaced within the election timeout", async () => {
+  test("a leader that stops responding during a transfer is replaced within the election timeout", async () => {
     await hosts("balanced");
     await register();
     const { platform, time, leader, seen } = group;
@@ -205,7 +213,7 @@ describe("on a thin line", () => {
     expect(await within(8_000, workers.pull("w", { boot_id: "b", max: 1 }))).toHaveLength(1);
   });
 
-  test("a snapshot arrives although each chunk takes 8 s", async () => {
+  test("a snapshot is installed even if each chunk takes 8 s", async () => {
     await hosts("balanced", { CHECKPOINT_ENTRIES: "10", MAX_LOG_ENTRIES: "20", LOG_TAIL_ENTRIES: "0" });
     const { platform, time } = group;
     const [follower] = group.followers;
@@ -233,33 +241,33 @@ describe("hosts that are far apart", () => {
     ["balanced", 320, "takes 320 ms, but the timeouts allow 200 ms: set PROFILE=geo on every host"],
     ["balanced", 900, "takes 900 ms, but the timeouts allow 200 ms: set PROFILE=geo on every host"],
     ["geo", 2_000, "takes 2000 ms, but the timeouts allow 1000 ms: even PROFILE=geo allows only 1000 ms"],
-  ])("with the profile %s and round trips of %s ms are told the remedy", async (profile, ms, remedy) => {
-    await hosts(profile);
-    expect(await warningsAt(ms)).toEqual([expect.stringContaining(remedy)]);
-    expect(logged()).toEqual(NAMES.map(() => expect.stringContaining(remedy)));
-    expect(await warningsAt(20)).toEqual([]);
-  });
+  ])(
+    "warn about the latency, with advice on the profile (%s profile, %s ms round trips)",
+    async (profile, ms, remedy) => {
+      await hosts(profile);
+      expect(await warningsAt(ms)).toEqual([expect.stringContaining(remedy)]);
+      expect(logged()).toEqual(NAMES.map(() => expect.stringContaining(remedy)));
+      expect(await warningsAt(20)).toEqual([]);
+    },
+  );
 
   test.each([
     ["balanced", 200],
     ["cloudflare", 660],
     ["geo", 1_000],
-  ])(
-    "with the profile %s and round trips of %s ms replace a leader, and get no warning",
-    async (profile, ms) => {
-      await hosts(profile);
-      expect(await warningsAt(ms)).toEqual([]);
-      const { platform, time, seen, leader } = group;
-      const { commit } = seen;
-      platform.fate = ({ from, to }) => ([to, from.name].includes(leader) ? "kept" : "arrives");
-      await time.until("a new leader", 20 * ms, () => seen.leader !== leader && seen.commit > commit);
-      const { term } = seen;
-      await time.pass(20_000);
-      expect([seen.term, logged()]).toEqual([term, []]);
-    },
-  );
+  ])("fail over without a latency warning (%s profile, %s ms round trips)", async (profile, ms) => {
+    await hosts(profile);
+    expect(await warningsAt(ms)).toEqual([]);
+    const { platform, time, seen, leader } = group;
+    const { commit } = seen;
+    platform.fate = ({ from, to }) => ([to, from.name].includes(leader) ? "kept" : "arrives");
+    await time.until("a new leader", 20 * ms, () => seen.leader !== leader && seen.commit > commit);
+    const { term } = seen;
+    await time.pass(20_000);
+    expect([seen.term, logged()]).toEqual([term, []]);
+  });
 
-  test("get entries while the near majority confirms many reads", async () => {
+  test("still receive entries while a nearby quorum confirms many reads", async () => {
     await hosts("geo");
     const { platform, time, leader } = group;
     const [distant] = group.followers;
@@ -281,7 +289,7 @@ describe("hosts that are far apart", () => {
     await time.pass(1_000);
   });
 
-  test("are not confused with a host that pauses", async () => {
+  test("are not reported when a host is merely paused", async () => {
     await hosts("balanced");
     for (let pauses = 0; pauses < 3; pauses++) {
       group.time.stall(3_000, group.followers[0]);

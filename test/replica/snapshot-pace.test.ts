@@ -1,4 +1,6 @@
-/** A download of a snapshot lets clients be served, and still ends while they write. */
+/**
+ * Tests that a snapshot download yields to client requests, but still finishes while clients keep writing.
+ */
 import { expect, test } from "vitest";
 import type { SnapshotOffer } from "../../src/raft/index.ts";
 import { SnapshotReceiver } from "../../src/replica/snapshot/snapshot-receiver.ts";
@@ -6,7 +8,7 @@ import type { TransferStep } from "../../src/replica/snapshot/snapshot-sender.ts
 import { FIRST_POSITION } from "../../src/replica/storage/table-set.ts";
 import { ReplicaStorage } from "./storage-pair.ts";
 
-/** The requests of a download, with "turn" wherever a timer ran between them. */
+/** Runs a download and returns its sequence of requests, with "turn" wherever it yielded to a timer. */
 async function download(inTurn: (sender: ReplicaStorage) => void): Promise<string> {
   const sender = new ReplicaStorage();
   sender.checkpoint([[1, "first"]]);
@@ -31,16 +33,16 @@ async function download(inTurn: (sender: ReplicaStorage) => void): Promise<strin
   return seen.join(" ");
 }
 
-test("other events run between the requests", async () => {
+test("a snapshot download yields to other events between its requests", async () => {
   expect(await download(() => {})).toBe("records turn records turn pin turn live turn arrivals turn end");
 });
 
-test("a download that a checkpoint has overtaken makes no more pauses", async () => {
+test("a download stops yielding once a checkpoint has forced it to restart its final phase", async () => {
   const seen = await download((sender) => sender.checkpoint([[1, "again"]]));
   expect(seen).toBe("records turn records turn pin turn live pin live arrivals end");
 });
 
-test("the tables stay pinned while the receiver asks, and for 10 s more", () => {
+test("the sender's tables stay pinned until 10 s after the receiver's last request", () => {
   const sender = new ReplicaStorage();
   sender.checkpoint([[1, "first"]]);
   const ask = (step: TransferStep, now: number) =>

@@ -1,4 +1,7 @@
-/** Sender and receiver of a snapshot on SQLite, without a group: which records are sent again and which are kept. */
+/**
+ * Tests a snapshot's sender and receiver on SQLite, without a cluster: which records are resent, and which
+ * are reused.
+ */
 import { describe, expect, test } from "vitest";
 import { RowsDigest } from "../../src/replica/snapshot/row-digest.ts";
 import { RecordStore } from "../../src/replica/storage/record-store.ts";
@@ -26,8 +29,8 @@ function openTask(task_id: string): TaskRecord {
 const events = (from: number, count: number, text: string) =>
   Array.from({ length: count }, (_, at) => [from + at, text] as const);
 
-describe("a transfer", () => {
-  test("copies every record, also if records change before, after and at its current position", async () => {
+describe("a snapshot transfer", () => {
+  test("copies every record, even if records change before, at or after its cursor", async () => {
     const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
     from.checkpoint(events(1000, 6_000, "first"));
     const { outcome, answers } = await transfer(from, into, (_, nth) => {
@@ -48,13 +51,13 @@ describe("a transfer", () => {
     sameRecords(from, into);
   });
 
-  test("copies every record although responses of any kind are lost", async () => {
+  test("copies every record, even if responses to every type of request are lost", async () => {
     const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
     from.checkpoint(events(1000, 4_000, "first"));
     const lost = new Set<string>();
     let changes = 0;
     const { outcome } = await transfer(from, into, ({ step }, nth) => {
-      // Each request's first answer is lost, and meanwhile something changes.
+      // Drop the first response to each request, and change a record before the retry.
       const name = `${step.type} ${nth}`;
       if (lost.has(name)) return undefined;
       lost.add(name);
@@ -83,7 +86,7 @@ describe("a transfer", () => {
     });
     expect(first.outcome).toEqual({ type: "forgotten" });
     expect(stagedRecords(into).length).toBeGreaterThan(20_000);
-    // As a replica that was started again meanwhile.
+    // Revert the changes except for one record, and then start a new transfer, as a restarted replica would.
     from.checkpoint(Array.from({ length: 20_500 }, (_, one) => [100_000 + one, text] as const));
     from.checkpoint([[110_000, "changed"]]);
     const again = await transfer(from, into);
@@ -104,7 +107,7 @@ describe("a transfer", () => {
     sameRecords(from, into);
   });
 
-  test("fails if a record was changed on its way", async () => {
+  test("fails if a record is corrupted in transit", async () => {
     const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
     from.checkpoint(events(1000, 10, "first"));
     const garble = (text: string) => text.replace("first", "worst");
@@ -125,7 +128,7 @@ describe("a transfer", () => {
     expect(Array.from(tables.openTasks(), ({ task_id }) => task_id)).toEqual(["task-4"]);
   });
 
-  test("orders keys as the database does, with any characters", async () => {
+  test("sorts non-ASCII keys in the same order as the database", async () => {
     const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
     const keys = ["a", "z", "é", "語", "\ue000", "\uffee", "😀", "𝄞", "a😀", "a\uffee", "a語"];
     const put = (key: string, number: number): void => {
@@ -143,13 +146,13 @@ describe("a transfer", () => {
     sameRecords(from, into);
   });
 
-  test("copies records of all kinds, also with shared rows, existing data and concurrent changes", async () => {
+  test("copies records of all kinds despite row key collisions, leftover data and concurrent changes", async () => {
     const shared = idsThatShare(20).flat();
     const step = fc.record({
       table: fc.constantFrom("inputs", "keys", "content"),
       nth: fc.nat(shared.length - 1),
       text: fc.option(fc.string({ maxLength: 30 }), { nil: undefined, freq: 3 }),
-      /** Fills a chunk by itself. */
+      /** Whether the record is large enough to fill a chunk. */
       large: fc.boolean(),
     });
     const steps = fc.array(step, { maxLength: 40 });
@@ -168,7 +171,7 @@ describe("a transfer", () => {
         const [from, into, other] = [new ReplicaStorage(), new ReplicaStorage(), new ReplicaStorage()];
         for (const one of [...theirs, ...stale]) change(other, one);
         other.checkpoint(events(1, 300, "other"));
-        // What an earlier attempt has brought of another state, up to somewhere.
+        // Leave data behind from an interrupted transfer of a different state.
         await transfer(other, into, (_, nth) => {
           if (nth >= cutOff) throw new Error("cut off");
           return undefined;
@@ -188,7 +191,7 @@ describe("a transfer", () => {
   });
 });
 
-describe("number and digest of rows", () => {
+describe("the row count and digest", () => {
   const rows = Array.from(
     { length: 50 },
     (_, at) => ["records", "events", String(at), `{"a":${at}}`] as const,
@@ -217,7 +220,7 @@ describe("number and digest of rows", () => {
   });
 });
 
-test("the copied tables open with the sender's records", async () => {
+test("the copied tables can be opened, and contain the sender's records", async () => {
   const [from, into] = [new ReplicaStorage(), new ReplicaStorage()];
   from.checkpoint(events(1, 100, "text"));
   await transfer(from, into);

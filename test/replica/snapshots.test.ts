@@ -1,6 +1,6 @@
 /**
- * A replica that needs deleted log entries installs the leader's tables, under load, with checkpoints at both replicas,
- * lost messages and restarts. At the end it has the leader's records.
+ * Tests that a replica which needs compacted entries catches up from a snapshot and ends up with the leader's
+ * records, despite load, checkpoints on both sides, lost messages and restarts.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
@@ -17,7 +17,10 @@ const SMALL = {
   MAX_BATCH_ENTRIES: "4",
 };
 
-/** A task with an input of some size, submitted, or an event, so large that a few of them fill a chunk. */
+/**
+ * Builds the nth command. Most submit a task, but every third is an event so large that a few fill a snapshot
+ * chunk.
+ */
 function body(number: number): Body {
   if (number % 3 === 0)
     return { type: "append-event", kind: "noted", body: JSON.stringify({ text: "y".repeat(20_000) }) };
@@ -42,7 +45,7 @@ async function checkpoint(name: string): Promise<number> {
   return result.checkpoint_index;
 }
 
-/** Waits until all replicas have applied the same log. Their tables must then be equal. */
+/** Lets all replicas catch up, and asserts that their tables are identical. */
 async function expectEqualRecords(): Promise<void> {
   await group.time.pass(2_000);
   const indexes = [];
@@ -53,7 +56,7 @@ async function expectEqualRecords(): Promise<void> {
 }
 
 describe("a replica that was stopped during three log compactions", () => {
-  test("catches up by a snapshot under load, and its records equal the leader's", async () => {
+  test("catches up from a snapshot under load, and ends up with the leader's records", async () => {
     group = await Group.founded({ variables: SMALL });
     await applyMany(0, 200);
     const [away] = group.followers;
@@ -74,7 +77,7 @@ describe("a replica that was stopped during three log compactions", () => {
   });
 });
 
-test("a read that waits for an entry ends when a snapshot contains it", async () => {
+test("a read that is waiting for an entry completes when a snapshot delivers it", async () => {
   group = await Group.founded({ variables: SMALL });
   await applyMany(0, 100);
   await group.time.pass(1_000);
@@ -98,7 +101,7 @@ test("a read that waits for an entry ends when a snapshot contains it", async ()
   expect(group.logs.some((line) => line.includes("snapshot: installed"))).toBe(true);
 });
 
-test("a follower gets the leader's events, also if a checkpoint changes the tables while it downloads the end of a snapshot", async () => {
+test("a follower ends up with the leader's records even if a checkpoint interrupts a snapshot's final phase", async () => {
   group = await Group.founded({ variables: SMALL });
   const { platform, logs, time } = group;
   const [away] = group.followers;
@@ -107,7 +110,8 @@ test("a follower gets the leader's events, also if a checkpoint changes the tabl
   const stop = group.load(4);
   let checkpoints = 0;
   platform.garble = ({ path, to }, text) => {
-    // The response that contains the snapshot, after which the tables must not change.
+    // Force a checkpoint just as the leader sends the snapshot descriptor, after which its tables are
+    // supposed to stay unchanged.
     if (path === "/peer/transfer" && to === group.leader && text.includes('"snapshot":') && checkpoints < 2) {
       checkpoints++;
       void group.call(group.leader, "/checkpoint", {});
@@ -123,7 +127,7 @@ test("a follower gets the leader's events, also if a checkpoint changes the tabl
   await expectEqualRecords();
 });
 
-test("a slow download postpones no checkpoint that writes need", async () => {
+test("a stalled snapshot download does not block writes by postponing checkpoints", async () => {
   group = await Group.founded({ variables: { ...SMALL, MAX_LOG_ENTRIES: "100" } });
   const { platform, time } = group;
   const [away] = group.followers;
@@ -137,7 +141,7 @@ test("a slow download postpones no checkpoint that writes need", async () => {
     expect(await time.outcome(group.propose(submission(number)))).toMatchObject({ type: "applied" });
 });
 
-describe("a snapshot that was changed on its way", () => {
+describe("a snapshot that was corrupted in transit", () => {
   const WAYS: readonly { readonly what: string; readonly garble: (text: string) => string }[] = [
     { what: "a record with another text", garble: (text) => text.replace("yyyyyyyy", "yyyyzyyy") },
     {
@@ -151,7 +155,7 @@ describe("a snapshot that was changed on its way", () => {
     },
   ];
   for (const { what, garble } of WAYS) {
-    test(`is refused and reported, and the transfer restarts: ${what}`, async () => {
+    test(`is rejected, logged and downloaded again: ${what}`, async () => {
       group = await Group.founded({ variables: SMALL });
       const { platform, logs } = group;
       const [away] = group.followers;
@@ -178,7 +182,7 @@ describe("a snapshot that was changed on its way", () => {
   }
 });
 
-describe("failures of any replica while a snapshot is installed", () => {
+describe("random replica crashes during a snapshot transfer", () => {
   for (const seed of [1, 2, 3, 4]) {
     test(`lose no acknowledged write, and all replicas end with the same records (seed ${seed})`, async () => {
       group = await Group.founded({ seed, variables: SMALL });

@@ -1,5 +1,6 @@
 /**
- * A member that responds but stores nothing. Heartbeats do not show this; the cluster view and the member's health do.
+ * Tests a replica that responds to heartbeats but stores no entries. The cluster view and the replica's own
+ * health must both reveal the problem.
  */
 import { afterEach, expect, test } from "vitest";
 import { EVENT, Group } from "./harness.ts";
@@ -70,7 +71,7 @@ test("a follower that stored nothing for a while is ready if it then becomes the
   expect(await healthOf(standing)).toBe("healthy");
 });
 
-test("followers with the whole log cause no warning, even after a long time without writes", async () => {
+test("up-to-date followers cause no warning, even after a long time without writes", async () => {
   const variables = { PARTITION_DETECTION_MS: String(DETECTION_MS), SLEEP_AFTER_MS: "0" };
   group = await Group.founded({ variables });
   await group.time.pass(10 * DETECTION_MS);

@@ -1,4 +1,4 @@
-/** Which of several replicas has the wrong state, as its leader concludes it from their digests. */
+/** Tests how the leader uses state digests to decide which replica has diverged. */
 import { expect, test } from "vitest";
 import { RecentDigests } from "../../src/replica/consensus/recent-digests.ts";
 import { StateComparison } from "../../src/replica/membership/state-comparison.ts";
@@ -13,7 +13,7 @@ function comparison(voters: readonly string[], learners: readonly string[] = [])
   return { states, verdict: () => states.verdict({ type: "stable", voters, learners }) };
 }
 
-test("a response from before the difference does not decide which replica is wrong", () => {
+test("a digest from before the divergence does not decide which replica is wrong", () => {
   const { states, verdict } = comparison(["a", "b", "c"]);
   states.report("b", RIGHT(4));
   states.report("c", WRONG(5));
@@ -25,7 +25,7 @@ test("a response from before the difference does not decide which replica is wro
   expect(verdict()).toEqual({ type: "equal" });
 });
 
-test("a leader alone against a majority is wrong, but not against replicas that differ from each other", () => {
+test("the leader concludes that it has diverged only if a majority agrees on a different digest", () => {
   const { states, verdict } = comparison(["a", "b", "c"]);
   states.report("b", WRONG(5));
   states.report("c", [5, 7]);

@@ -1,4 +1,4 @@
-/** Two replicas' storage, one of which downloads the tables of the other. */
+/** Helpers for transferring a snapshot directly from one replica's storage to another's. */
 import { expect } from "vitest";
 import { type DownloadOutcome, SnapshotDownload } from "../../src/replica/snapshot/snapshot-download.ts";
 import {
@@ -25,7 +25,7 @@ export class ReplicaStorage {
     this.store.openRecords();
   }
 
-  /** Writes a checkpoint with these events. Events without a text are deleted. */
+  /** Writes a checkpoint with these events. An event whose text is `undefined` is deleted. */
   checkpoint(
     events: Iterable<readonly [seq: number, text: string | undefined]>,
     others: readonly RecordKey[] = [],
@@ -54,7 +54,11 @@ interface Transfer {
   readonly answers: readonly TransferAnswer[];
 }
 
-/** Pulls `from` into `into`, as it is; `before` each request something may happen, and its answer may be lost. */
+/**
+ * Downloads the tables of `from` into the staging tables of `into`, without clearing those first.
+ *
+ * @param before Runs before each request. It may change the state, or return "lost" to drop the response.
+ */
 export async function transfer(
   from: ReplicaStorage,
   into: ReplicaStorage,
@@ -69,7 +73,7 @@ export async function transfer(
     ask: async (request) => {
       for (;;) {
         const fate = before(request, answers.length);
-        // What travels is text.
+        // Serialize the response, as the real transport does.
         const text = JSON.stringify(from.sending.answer(OTHER, request, 0));
         const answer = JSON.parse(garble(text)) as TransferAnswer;
         if (fate === "lost") continue;
@@ -82,7 +86,7 @@ export async function transfer(
   return { outcome: await pull.run(), pull, answers };
 }
 
-/** What was pulled, as if it were in use. */
+/** Returns the records of a table set as sorted strings. The default is the set that a download fills. */
 export function stagedRecords(into: ReplicaStorage, number = 1): readonly string[] {
   return storedRecords((query) => into.disk.exec(query, []).rows, number)
     .map((record) => record.join(" "))

@@ -1,5 +1,6 @@
 /**
- * The stored log against the simplest model of one: an array. And the platform's limit for a row.
+ * Tests the stored log against a plain array as its model, and checks that rows stay within the platform's
+ * size limit.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import type { LogEntry } from "../../src/protocol/codec.ts";
@@ -20,11 +21,11 @@ function entry(index: number, term: number, id: string, text = ""): LogEntry {
   return { type: "command", term, index, time: 1, command };
 }
 
-/** What the model compares: place, term and command. */
+/** Reduces entries to the fields that we compare: index, term and command ID. */
 const shown = (entries: readonly LogEntry[]) =>
   entries.map(({ index, term, ...rest }) => [index, term, "command" in rest && rest.command.id]);
 
-/** Storage, and the places of the rows of the log whose entries were read. */
+/** Creates storage that records, in `bodies`, which log rows have been read. */
 function countingReads(disk: Disk): {
   readonly storage: DurableObjectStorage;
   readonly bodies: readonly number[];
@@ -40,7 +41,7 @@ function countingReads(disk: Disk): {
   return { storage, bodies };
 }
 
-/** Drives a store and an array alike through appends, replaced tails, commits and restarts. */
+/** Applies the same random appends, truncations, commits and restarts to a store and to the model array. */
 class Run {
   readonly #random: Random;
   readonly #disk = new Disk();
@@ -53,7 +54,7 @@ class Run {
   truncations = 0;
   cuts = 0;
 
-  /** How often a write is of entries so large that old rows leave the cache. */
+  /** The probability that a write has entries large enough to evict old rows from the cache. */
   readonly #large: number;
 
   constructor(seed: number, large: number) {
@@ -96,7 +97,7 @@ class Run {
       ? this.#random.between(1, 4)
       : this.#random.between(1, this.#random.chance(0.05) ? 1000 : 8);
     const text = large ? LARGE : "";
-    // A new leader may bring entries that are older than the ones they replace.
+    // A new leader's entries may have lower terms than the ones that they replace.
     let term = this.#model[first - 2]?.term ?? 1;
     const entries = Array.from({ length: count }, (_, at) => {
       if (at === 0 || this.#random.chance(0.1)) term = this.#random.between(term, this.#term);
@@ -122,7 +123,7 @@ class Run {
     this.#store.hint({ term: this.#term, commit: this.#commit });
   }
 
-  /** What is committed is in the tables from here on. */
+  /** Writes a checkpoint at the commit index. */
   #checkpoint(): void {
     const { index, term, time } = this.#model[this.#commit - 1] ?? { index: 0, term: 0, time: 0 };
     if (index === 0) return;
@@ -158,7 +159,7 @@ class Run {
   }
 }
 
-test("a vote is stored, also in a term that is stored already", () => {
+test("a vote is persisted even if its term has already been stored", () => {
   const disk = new Disk();
   const store = new Store(storageOn(disk));
   const vote = (hardState: HardState) => store.write({ entries: [], hardState, mustSync: true });
@@ -169,7 +170,7 @@ test("a vote is stored, also in a term that is stored already", () => {
   expect(new Store(storageOn(disk)).hardState()).toEqual({ term: 5, vote: "b", leader: "b", commit: 0 });
 });
 
-describe("state of another version", () => {
+describe("state in a different format version", () => {
   const identity = { name: "coordinator-1", incarnation: "a" };
   const { oldest, newest } = VERSIONS.tables;
   const stateOf = (v: number): Disk => {
@@ -179,7 +180,7 @@ describe("state of another version", () => {
     return disk;
   };
 
-  test("is upgraded in place, and older code refuses it from then on", () => {
+  test("is upgraded in place to the newest version", () => {
     const disk = stateOf(oldest);
     expect(new Store(storageOn(disk)).state("identity")).toEqual({ v: newest, ...identity });
     expect(new Store(storageOn(disk)).state("identity")).toEqual({ v: newest, ...identity });
@@ -188,7 +189,7 @@ describe("state of another version", () => {
   test.each([
     [oldest - 1, /has version 1, .* export the data with the release that wrote it, and import/],
     [newest + 1, /has version 4, .* upgrade this replica, which runs an older release; nothing was changed/],
-  ])("is refused in a sentence that says what to do, and stays as it is: version %i", (v, sentence) => {
+  ])("is left untouched and rejected with an actionable error if unsupported: version %i", (v, sentence) => {
     const disk = stateOf(v);
     expect(() => new Store(storageOn(disk))).toThrow(sentence);
     expect(disk.exec("SELECT body FROM state", []).rows).toEqual([
@@ -206,7 +207,7 @@ describe("the stored log", () => {
     { seed: 6, steps: 160, large: 0.5 },
   ];
   for (const { seed, steps, large } of RUNS) {
-    test(`equals an array after ${steps} random steps (seed ${seed}, large ${large})`, () => {
+    test(`matches the model after ${steps} random steps (seed ${seed}, large ${large})`, () => {
       const run = new Run(seed, large);
       for (let step = 0; step < steps; step++) run.step();
       run.compare();
@@ -216,7 +217,7 @@ describe("the stored log", () => {
     });
   }
 
-  test("has the commit index after a restart, at the latest from the next row", () => {
+  test("persists the commit index lazily, with the next row", () => {
     const disk = new Disk();
     const store = new Store(storageOn(disk));
     store.write({ entries: [entry(1, 1, "a")], hardState: { term: 1, commit: 0 }, mustSync: true });
@@ -226,7 +227,7 @@ describe("the stored log", () => {
     expect(new Store(storageOn(disk)).hardState().commit).toBe(1);
   });
 
-  test("never has a commit index beyond its last entry, also after its end was replaced by fewer entries", () => {
+  test("never restores a commit index beyond its last entry, even after a truncation", () => {
     const disk = new Disk();
     const store = new Store(storageOn(disk));
     const entries = [entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 1, "c")];
@@ -240,7 +241,7 @@ describe("the stored log", () => {
     ]);
   });
 
-  test("can be replaced from before and from after the entries in memory", () => {
+  test("can be overwritten from any index, whether or not that entry is cached in memory", () => {
     const store = new Store(storageOn(new Disk()));
     const replaceFrom = (first: number, count: number, term: number, text = "") => {
       for (let index = first; index < first + count; index++) {
@@ -254,7 +255,7 @@ describe("the stored log", () => {
     expect(terms).toEqual(Array.from({ length: 27 }, (_, at) => [at + 1, at < 2 ? 1 : at < 24 ? 2 : 3]));
   });
 
-  test("is not read at a start up to the checkpoint, but is still available to followers", () => {
+  test("skips checkpointed entries at startup, but can still read them for followers", () => {
     const disk = new Disk();
     const store = new Store(storageOn(disk));
     for (const [index, term] of [1, 1, 2, 3, 3].entries()) {
@@ -296,7 +297,7 @@ describe("the stored log", () => {
     expect(bodies).toEqual([2, 3, 5]);
   });
 
-  test("writes entries of two terms as two rows in one write", () => {
+  test("writes entries from two terms as two rows in one transaction", () => {
     const disk = new Disk();
     const storage = storageOn(disk);
     let steps = 0;
@@ -334,7 +335,7 @@ describe("the stored log", () => {
       store.writeCheckpoint({ last, configuration, handle: store.handle(index) }, []);
       const cut = store.rowsWritten;
       expect(store.compactLog(index - 5, 100)).toBeGreaterThan(0);
-      // Where the log begins, and the large one.
+      // Compaction writes at most two rows: it records the log's new start, and deletes the large row.
       expect(store.rowsWritten).toBeLessThanOrEqual(cut + 2);
     }
     expect(disk.exec("SELECT 1 FROM log", []).rows.length).toBeLessThan(60);
@@ -377,7 +378,7 @@ describe("a row of the log stays below the platform's limit", () => {
     });
   }
 
-  test("on every replica, and a command that is too large for a row is refused", async () => {
+  test("on every replica, and a command that is too large for a row is rejected", async () => {
     const group = await Group.founded();
     try {
       const event = (units: number) => ({
@@ -407,7 +408,7 @@ describe("an active group", () => {
   let group: Group;
   afterEach(() => group.release());
 
-  test("reads no entries from rows, even for a replica that was away for a while", async () => {
+  test("never reads log entries from disk, even for a replica that was briefly partitioned", async () => {
     group = await Group.founded({ variables: { CHECKPOINT_ENTRIES: "40", LOG_TAIL_ENTRIES: "20" } });
     const reads: string[] = [];
     for (const name of NAMES) {

@@ -1,10 +1,10 @@
-/** The body of `GET /events` as it leaves a replica, piece by piece. */
+/** Tests how a replica streams the body of `GET /events` in chunks. */
 import { expect, test } from "vitest";
 import { streamEvents } from "../../src/replica/streamed-answers.ts";
 import type { Caller } from "../../src/state-machine/index.ts";
 import { Machine, START } from "../state-machine/machine.ts";
 
-/** A machine with one event for each body. */
+/** Creates a state machine with one event for each body. */
 function holding(bodies: readonly string[]): Machine {
   const machine = new Machine();
   for (const body of bodies) machine.apply({ type: "append-event", kind: "Kind", body });
@@ -18,7 +18,7 @@ function listed(machine: Machine, after: number, limit?: number, by?: Caller): R
   return streamEvents(() => feed, machine.log.length, cursor, limit);
 }
 
-/** The time of every entry. */
+/** The timestamp that all entries in these tests have. */
 const AT = new Date(START).toISOString();
 
 async function piecesOf(response: Response): Promise<readonly string[]> {

@@ -1,4 +1,7 @@
-/** Records in rows of their own: found by any key, also where several have one place, and sent in one order. */
+/**
+ * Tests the tables that store one record per row. Records must be retrievable by any key, even if row keys
+ * collide, and must be read in a consistent order for snapshots.
+ */
 import { describe, expect, test } from "vitest";
 import { type StoredTable, storedTables } from "../../src/replica/storage/record-kinds.ts";
 import { isTaskAfter, rowKey } from "../../src/replica/storage/row-keys.ts";
@@ -20,7 +23,7 @@ const KEYS: { readonly [Name in StoredTable]?: readonly string[] } = {
 const keyed = fc
   .constantFrom(...(Object.keys(KEYS) as StoredTable[]))
   .chain((table) => fc.record({ table: fc.constant(table), key: fc.constantFrom(...(KEYS[table] ?? [])) }));
-/** More than one row may hold, of characters that take one to four bytes. */
+/** Bodies that are too long for one row, made of characters that take one to four bytes. */
 const long = fc.constantFrom(...["x", "語", "😀", "x😀"].map((text) => text.repeat(2_000_000 / text.length)));
 const bodies = fc.oneof(
   { weight: 60, arbitrary: fc.string({ minLength: 1, maxLength: 8 }) },
@@ -41,8 +44,8 @@ function generationOn(disk: Disk): TableSet {
   return new TableSet(storageOn(disk).sql, 0);
 }
 
-describe("records of a generation", () => {
-  test("have their last written value, with any size and with shared rows", () => {
+describe("records in a table set", () => {
+  test("read back as last written, regardless of size or row key collisions", () => {
     fc.assert(
       fc.property(changes, (steps) => {
         const disk = new Disk();
@@ -55,7 +58,8 @@ describe("records of a generation", () => {
               expected.delete(nameOf(table, key)),
             );
           } else if (many) {
-            // As many as go into one statement, of which some may be refused.
+            // Write enough records to fill a multi-row INSERT, in which some rows may be ignored as
+            // duplicates.
             const all = Array.from({ length: 33 }, (_, at) => KEYS[table]?.[at % KEYS[table].length] ?? key);
             generation.of(table).putAll(all.map((one, at) => [one, `${body} ${at}`]));
             for (const [at, one] of all.entries()) expected.set(nameOf(table, one), `${body} ${at}`);
@@ -119,7 +123,7 @@ describe("records of a generation", () => {
     );
   });
 
-  test("of tasks are ordered by the time in their ids, and the last one is known", () => {
+  test("are ordered by the timestamp in their task IDs, and lastRowKey returns the highest key", () => {
     const generation = generationOn(new Disk());
     expect(generation.of("tasks").lastRowKey).toBe("");
     const inTime = ["019a20c7-e9b0-7fff-8fff-000000000000", "019a20c7-e9b1-7000-8000-000000000000"];
@@ -129,7 +133,7 @@ describe("records of a generation", () => {
     expect(generation.of("tasks").lastRowKey).toBe(second);
   });
 
-  test("of a task with any id can be compared with a position", () => {
+  test("are ordered the same way by isTaskAfter and by their row keys, for any task ID", () => {
     const near = fc.tuple(fc.nat(3), fc.nat(0xfffff)).map(([ms, random]) => {
       const digits = random.toString(16).padStart(5, "0");
       return `019a20c7-e9b${ms}-7${digits.slice(0, 3)}-8${digits.slice(3)}0-00000000beef`;
@@ -145,7 +149,7 @@ describe("records of a generation", () => {
     );
   });
 
-  test("that share a row can have any number and size", () => {
+  test("whose row keys collide are stored in separate rows, however large they are", () => {
     const disk = new Disk();
     const generation = generationOn(disk);
     const [sharing = []] = idsThatShare(1);
@@ -159,7 +163,7 @@ describe("records of a generation", () => {
     for (const row of sizes) expect((row as { readonly body: string }).body.length).toBeLessThan(1_000_000);
   });
 
-  test("have separate tables, which are deleted completely", () => {
+  test("are stored in one table per kind, and drop() deletes all tables", () => {
     const disk = new Disk();
     const generation = generationOn(disk);
     for (const table of storedTables()) generation.put(["records", table, KEYS[table]?.[0] ?? "1", "{}"]);

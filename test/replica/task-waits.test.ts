@@ -1,4 +1,7 @@
-/** `GET /api/v1/tasks/{id}?wait=`: the replica delays its response until the task has ended. */
+/**
+ * Tests long polls (`GET /api/v1/tasks/{id}?wait=`), in which the replica holds its response until the task
+ * finishes.
+ */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Answer, Declined, TaskView } from "../../src/protocol/rpc.ts";
 import { CLIENT_SLOTS_MAX } from "../../src/replica/events/client-slots.ts";
@@ -22,7 +25,7 @@ async function submit(): Promise<string> {
 
 interface Waiting {
   readonly since: number;
-  /** When it was answered, and with what. */
+  /** The response and how long it took, once it has arrived. */
   answered?: { readonly after_ms: number; readonly answer: Answer<TaskView> | Declined };
 }
 
@@ -37,7 +40,7 @@ function wait(name: string, task_id: string, wait_ms: number, more: object = {})
   return waiting;
 }
 
-test("a waiting read responds when its task ends, at the leader and at a follower, and other reads keep waiting", async () => {
+test("a long poll on the leader or a follower returns when its task finishes, while other polls keep waiting", async () => {
   const [task_id, other] = [await submit(), await submit()];
   const [follower] = group.followers;
   const waiting = [wait(group.leader, task_id, 25_000), wait(follower, task_id, 25_000)];
@@ -53,14 +56,14 @@ test("a waiting read responds when its task ends, at the leader and at a followe
   for (const { answered } of others) expect(answered).toBeUndefined();
 });
 
-test("a waiting read returns the current task when its time is over", async () => {
+test("a long poll returns the task's current state when it times out", async () => {
   const waiting = wait(group.leader, await submit(), 3_000);
   await group.time.pass(3_100);
   expect(waiting.answered).toMatchObject({ answer: { type: "answer", result: { status: "pending" } } });
   expect(waiting.answered?.after_ms).toBeGreaterThanOrEqual(3_000);
 });
 
-test("a read that waits at an isolated leader is redirected while there is time", async () => {
+test("a long poll on a partitioned leader is redirected well before it times out", async () => {
   const waiting = wait(group.leader, await submit(), 25_000);
   await group.time.pass(100);
   await group.fault(group.leader, "isolate");
@@ -68,7 +71,7 @@ test("a read that waits at an isolated leader is redirected while there is time"
   expect(waiting.answered).toMatchObject({ answer: { type: "not-leader" } });
 });
 
-test("the number of waiting reads is limited", async () => {
+test("the number of concurrent long polls is limited", async () => {
   const task_id = await submit();
   const waiting = Array.from({ length: CLIENT_SLOTS_MAX + 1 }, () => wait(group.leader, task_id, 5_000));
   await group.time.pass(100);
@@ -78,7 +81,7 @@ test("the number of waiting reads is limited", async () => {
   expect(waiting.filter(({ answered }) => answered === undefined)).toEqual([]);
 });
 
-test("a read for many tasks waits for the first, and at once reports those of another tenant as unknown", async () => {
+test("a multi-task long poll waits for the first task, but immediately reports another tenant's as not found", async () => {
   const task_ids = [await submit(), await submit()];
   const many = { type: "ended-tasks", task_ids, limit: 9 };
   const waiting = wait(group.followers[0], "", 25_000, many);
@@ -96,7 +99,7 @@ test("a read for many tasks waits for the first, and at once reports those of an
   expect(waiting.answered?.answer).toMatchObject({ result: { ended: [{ task_id: task_ids[1] }] } });
 });
 
-test("when the waiting reads name too many tasks, a further one returns after a second, unless it names one", async () => {
+test("above WATCHED_IDS_MAX, a multi-task long poll returns after a second, but a single-task one keeps waiting", async () => {
   const task_id = await submit();
   const many = { type: "ended-tasks", task_ids: Array(WATCHED_IDS_MAX).fill(task_id), limit: 9 };
   const waiting = [wait(group.leader, "", 5_000, many), wait(group.leader, "", 5_000, many)];

@@ -1,9 +1,11 @@
 /**
- * Virtual time for what runs in this process: `Date.now`, timers and deadlines follow it, promises do not need it. A
- * second costs as long as what happens in it. Nothing runs by itself, so that a test can say exactly what came first.
+ * A virtual clock that drives `Date.now`, timers and `AbortSignal.timeout` in the test process. Promises run
+ * as usual. Time advances only when the test says so, which gives it exact control over the order of events,
+ * and idle time costs nothing to simulate.
  *
- * A process can be busy: while an owner is stalled, nothing of it runs, and afterwards its timers come before what has
- * arrived in the meantime. That is the worst order, and the one in which an event loop goes.
+ * Timers and incoming messages have an "owner", which is the name of a replica. While an owner is stalled,
+ * none of its code runs. When it resumes, its timers fire before the messages that arrived in the meantime.
+ * That is the worst-case order, and also the one that a real event loop uses.
  */
 import { vi } from "vitest";
 
@@ -13,9 +15,9 @@ type Kind = "timer" | "arrival";
 
 interface Due {
   at: number;
-  /** {@link at} before any stall. */
+  /** The original value of {@link at}, before any stall delayed it. */
   readonly planned: number;
-  /** Steps of its clock that it has not followed. */
+  /** The sum of the clock jumps that haven't been applied to this timer yet. */
   shift_ms: number;
   readonly kind: Kind;
   readonly order: number;
@@ -25,13 +27,13 @@ interface Due {
 
 export class VirtualTime {
   now = Date.UTC(2026, 0, 1);
-  /** How far clocks are ahead, by owner. */
+  /** How far each owner's clock is ahead of the true time, in milliseconds. */
   readonly ahead = new Map<string, number>();
-  /** Timers that have run, by owner. */
+  /** The number of timers that have fired for each owner. */
   readonly timersRun = new Map<string, number>();
   timersCleared = 0;
   readonly #ownerOfTimers: () => string | undefined;
-  /** Sorted by instant; at one instant timers first. */
+  /** Pending events in time order. Timers come before arrivals at the same instant. */
   readonly #due: Due[] = [];
   readonly #stalled = new Map<string, number>();
   readonly #capped: boolean;
@@ -40,14 +42,16 @@ export class VirtualTime {
   #steps = 0;
 
   /**
-   * Takes the globals over until {@link release}. `ownerOfTimers` names whose timer is being set.
+   * Replaces the global clock and timer functions until {@link release} is called.
    *
-   * @param capped as in production: an owner's clock does not pass the instant of its next timer, so no timer seems late
+   * @param ownerOfTimers Returns the owner of the code that is currently running.
+   * @param capped Emulates Cloudflare, where an owner's clock never advances past its next timer, so timers
+   *   never appear late.
    */
   constructor(ownerOfTimers: () => string | undefined, capped = false) {
     this.#ownerOfTimers = ownerOfTimers;
     this.#capped = capped;
-    // A spy would record each of millions of calls.
+    // Assign directly, because a spy would record millions of calls.
     Date.now = () => {
       const owner = this.#ownerOfTimers();
       return this.#clockOf(owner) + (this.ahead.get(owner ?? "") ?? 0);
@@ -75,7 +79,7 @@ export class VirtualTime {
     });
   }
 
-  /** When the first timer of `owner` that has not ended is, or was, due. */
+  /** Returns the original due time of the owner's earliest pending or running timer. */
   nextTimer(owner: string): number | undefined {
     let next: number | undefined;
     for (const due of [this.#running, ...this.#due]) {
@@ -97,14 +101,15 @@ export class VirtualTime {
     Date.now = realNow;
   }
 
-  /** Something reaches `owner` from outside after `ms`. */
+  /** Schedules an external event, such as a message, to reach `owner` after `ms`. */
   arrive(ms: number, owner: string, run: () => void): void {
     this.#add(ms, "arrival", owner, run);
   }
 
   /**
-   * Sets the clock of `owner` forward, or back. As in workerd, only its first timer then keeps its pace, and only until an earlier
-   * one is set. The others wait for their instant on the new clock.
+   * Makes an owner's clock jump forward or backward. As in workerd, its earliest timer still fires after the
+   * original delay, unless an even earlier one is set. The others wait until the new clock reaches their due
+   * time.
    */
   step(owner: string, ms: number): void {
     this.ahead.set(owner, (this.ahead.get(owner) ?? 0) + ms);
@@ -114,7 +119,7 @@ export class VirtualTime {
     for (const timer of later) this.#follow(timer, first?.at);
   }
 
-  /** A timer follows the steps of its clock. */
+  /** Reschedules a timer to account for its owner's clock jumps. */
   #follow(timer: Due, notBefore = this.now): void {
     this.#cancel(timer);
     timer.at = Math.max(notBefore, timer.at - timer.shift_ms);
@@ -122,7 +127,7 @@ export class VirtualTime {
     this.#insert(timer);
   }
 
-  /** Nothing of these owners runs for `ms`. */
+  /** Suspends these owners' timers and incoming events for `ms`. */
   stall(ms: number, ...owners: readonly string[]): void {
     for (const owner of owners) this.#stalled.set(owner, this.now + ms);
   }
@@ -138,7 +143,10 @@ export class VirtualTime {
     this.now = Math.max(this.now, end);
   }
 
-  /** Goes on until `holds`, and says how long that took. Throws when it takes longer than `within` ms. */
+  /**
+   * Advances time until `holds` returns true, and returns the elapsed time. Throws if that takes more than
+   * `within` ms.
+   */
   async until(what: string, within: number, holds: () => boolean): Promise<number> {
     const begun = this.now;
     await turn();
@@ -148,7 +156,10 @@ export class VirtualTime {
     return this.now - begun;
   }
 
-  /** What `promise` gives, which must be within so many ms. */
+  /**
+   * Advances time until `promise` settles, and returns its result. Throws if that takes more than `within`
+   * ms.
+   */
   async outcome<Value>(promise: Promise<Value>, within = 5000): Promise<Value> {
     let settled = false;
     const note = () => {
@@ -190,7 +201,9 @@ export class VirtualTime {
     this.#due.splice(low, 0, due);
   }
 
-  /** Runs what is due next, if that is by `end`, and all promises that follow from it. */
+  /**
+   * Runs the next event and the promise callbacks that it triggers. Returns false if nothing is due by `end`.
+   */
   async #step(end: number): Promise<boolean> {
     const next = this.#due[0];
     if (next === undefined || next.at > end) return false;
@@ -202,7 +215,7 @@ export class VirtualTime {
       return true;
     }
     this.now = Math.max(this.now, next.at);
-    // The globals' stand-ins remember every call.
+    // Mocks record every call, so clear them periodically to limit memory use.
     if (++this.#steps % 1_000 === 0) vi.clearAllMocks();
     this.#running = next;
     next.run();
@@ -218,7 +231,7 @@ function isBefore(one: Due, other: Due): boolean {
   return one.order < other.order;
 }
 
-/** After it, every promise that can go on without time has gone on. */
+/** Waits one turn of the real event loop, so that all pending promise callbacks run. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,6 +1,6 @@
 /**
- * Notification sockets of workers, with simulated connections. Real ones are tested in
- * test/cluster/work-notifications.test.ts.
+ * Tests the WebSockets that notify workers of new work, using fake sockets.
+ * test/cluster/work-notifications.test.ts uses real ones.
  */
 import { afterEach, expect, test, vi } from "vitest";
 import { OVER, WORK, WorkNotifier } from "../../src/replica/leader/work-notifications.ts";
@@ -36,7 +36,7 @@ function refuse(): never {
   throw new TypeError("Can't call WebSocket send() after close().");
 }
 
-test("a worker's connection that fails during a notification does not stop the leader", async () => {
+test("a socket that throws during a notification does not crash the leader", async () => {
   group = await Group.founded();
   const { leader, term } = { leader: group.leader, term: group.seen.term };
   await group.apply({ type: "register-worker", worker: REGISTERED });
@@ -57,7 +57,7 @@ test("a worker's connection that fails during a notification does not stop the l
   for (const { name, destroyed } of instances) expect([name, destroyed]).toEqual([name, false]);
 });
 
-test("a worker with an open socket is notified of a retry, although the group would have become idle before it was due", async () => {
+test("a connected worker is notified of a retry, even if the backoff is longer than SLEEP_AFTER_MS", async () => {
   group = await Group.founded({ variables: { SLEEP_AFTER_MS: "1000" } });
   const told = await listening();
   await group.apply({ type: "submit-task", task: taskOf({ task_id: "t1", max_attempts: 9 }) });
@@ -69,7 +69,7 @@ test("a worker with an open socket is notified of a retry, although the group wo
     const failure = { error_code: "e", message: "", retryable: true };
     await group.apply({ type: "fail-lease", lease_id, worker_id: "w1", ...failure });
   }
-  // As the pool does: it pulls once, and then waits for a notification.
+  // Like a real pool, pull once and then wait for a notification.
   await group.time.outcome(group.pull({ ...WORKER, max: 1, wait_ms: 0 }));
   told.length = 0;
   await group.time.pass(12_000);
@@ -80,12 +80,12 @@ test.for([
   ["was removed", { type: "remove-worker", worker_id: "w1" }],
   ["was replaced by another process", { type: "register-worker", worker: { ...REGISTERED, boot_id: "b2" } }],
 ] as const)(
-  "the socket of a worker that %s is closed, because an idle pool asks nothing",
+  "the leader closes the socket of a worker that %s, because an idle pool would not notice otherwise",
   async ([, change]) => {
     group = await Group.founded();
     const told = await listening();
     await group.apply(EVENT);
-    // The followers have found the same socket, and closed it.
+    // The harness gives all replicas the same socket, so discard what the followers sent when they closed it.
     told.length = 0;
     await group.apply(EVENT);
     expect(told).toEqual([]);
@@ -95,7 +95,7 @@ test.for([
   },
 );
 
-test("a replica that fails is replaced, also if it fails once more while it stops", async () => {
+test("a failed replica is restarted even if it throws again during shutdown", async () => {
   group = await Group.founded();
   const [failing] = group.followers;
   const instance = group.platform.instance(failing);

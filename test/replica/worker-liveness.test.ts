@@ -1,6 +1,6 @@
 /**
- * What a leader concludes from workers' heartbeats and from missing ones. Its proposals are applied only where a test
- * does so; test/state-machine tests their effect.
+ * Tests which commands the leader proposes when worker heartbeats arrive or stop. A proposal is applied only
+ * if the test does so explicitly. test/state-machine covers the commands' effects.
  */
 import { beforeEach, describe, expect, test } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
@@ -44,7 +44,7 @@ const expire = (lease_id: string, reason: "missing" | "timed-out") =>
   ({ type: "expire-lease", lease_id, reason }) as const;
 
 describe("a worker without heartbeats", () => {
-  test("is suspect after exactly one period and dead after two", () => {
+  test("becomes suspect after exactly one lease period, and dead after two", () => {
     expect(liveness.nextDue).toBe(START + LEASE_MS);
     expect(liveness.due(START + LEASE_MS - 1)).toEqual([]);
     expect(apply(liveness.due(START + LEASE_MS), START + LEASE_MS)).toEqual([state("suspect")]);
@@ -55,7 +55,7 @@ describe("a worker without heartbeats", () => {
     expect(liveness.nextDue).toBeUndefined();
   });
 
-  test("is reported again after a third of a period if the log entry was not applied", () => {
+  test("is proposed as suspect again after a third of a lease period if the first proposal was not applied", () => {
     expect(liveness.due(START + LEASE_MS)).toEqual([state("suspect")]);
     expect(liveness.due(START + LEASE_MS)).toEqual([]);
     expect(liveness.nextDue).toBe(START + LEASE_MS + THIRD);
@@ -63,14 +63,14 @@ describe("a worker without heartbeats", () => {
     expect(liveness.due(START + LEASE_MS + THIRD)).toEqual([state("suspect")]);
   });
 
-  test("is dead after two periods although it was first checked late", () => {
+  test("is dead after two lease periods, even if the first check was late", () => {
     const late = START + 2 * LEASE_MS - 5;
     apply(liveness.due(late), late);
     expect(liveness.nextDue).toBe(START + 2 * LEASE_MS);
     expect(liveness.due(START + 2 * LEASE_MS)).toEqual([state("dead")]);
   });
 
-  test("has one full new period under a new leader, and so have its leases", () => {
+  test("has its own and its leases' timeouts restarted by a new leader", () => {
     machine.submit({ task_id: "a" });
     machine.grant("w", 1);
     const later = START + 2 * LEASE_MS - 1;
@@ -80,7 +80,7 @@ describe("a worker without heartbeats", () => {
     expect(liveness.due(later + LEASE_MS)).toEqual([state("suspect")]);
   });
 
-  test("is active at once after a heartbeat, and with the next check after a pull", () => {
+  test("becomes active again immediately on a heartbeat, or at the next check after a pull", () => {
     apply(liveness.due(START + LEASE_MS), START + LEASE_MS);
     const now = START + LEASE_MS + 5;
     expect(apply(beat(now).propose, now)).toEqual([state("active")]);
@@ -90,7 +90,7 @@ describe("a worker without heartbeats", () => {
     expect(liveness.due(now + LEASE_MS + 1)).toEqual([state("active")]);
   });
 
-  test("is refused after it was declared dead until it registers, and then has a full period", () => {
+  test("must register again once it is declared dead, which restarts its timeout", () => {
     apply(liveness.due(START + 2 * LEASE_MS), START + 2 * LEASE_MS);
     const now = START + 2 * LEASE_MS + 1;
     expect(liveness.heartbeat({ worker_id: "w", boot_id: "boot-1", leases: [] }, now)).toMatchObject({
@@ -103,7 +103,7 @@ describe("a worker without heartbeats", () => {
     expect(liveness.due(now + LEASE_MS)).toEqual([state("suspect")]);
   });
 
-  test("has a period that starts with its registration", () => {
+  test("is timed from its registration", () => {
     const now = START + LEASE_MS / 2;
     beat(now);
     machine.time = now;
@@ -115,7 +115,7 @@ describe("a worker without heartbeats", () => {
     ]);
   });
 
-  test("is not reported after its removal", () => {
+  test("is no longer tracked after it is removed", () => {
     machine.apply({ type: "remove-worker", worker_id: "w" });
     expect(liveness.due(START + 9 * LEASE_MS)).toEqual([]);
     expect(liveness.nextDue).toBeUndefined();
@@ -128,7 +128,7 @@ describe("a heartbeat", () => {
     machine.grant("w", 3);
   });
 
-  test("of an unknown worker or an older process is refused", () => {
+  test("from an unknown worker or a superseded process is rejected", () => {
     const heartbeat = (worker_id: string, boot_id: string) =>
       liveness.heartbeat({ worker_id, boot_id, leases: [] }, START);
     expect(heartbeat("stranger", "boot-1")).toMatchObject({ type: "refused", code: "worker-unknown" });
@@ -175,7 +175,7 @@ describe("a heartbeat", () => {
     expect(liveness.progressOf("b.1")).toBeUndefined();
   });
 
-  test("tells when the worker was heard, and its progress without the secret part of lease ids", () => {
+  test("updates the worker's last-seen time and progress, which is reported without the lease IDs' secret part", () => {
     const leases = [{ lease_id: "a.1", progress: 0.25 }, { lease_id: "b.1" }];
     liveness.heartbeat({ worker_id: "w", boot_id: "boot-1", leases }, START + 1);
     expect(liveness.observed("w", START + 5)).toEqual({ heard_ms_ago: 4, progress: { "a.1": 0.25 } });
@@ -201,7 +201,7 @@ describe("a heartbeat", () => {
     ]);
   });
 
-  test("tells a worker to cancel its lease when a late proof of another worker was accepted", () => {
+  test("tells a worker to cancel its lease once a late proof from another worker is accepted", () => {
     machine.register("v");
     machine.apply({ type: "expire-lease", lease_id: "a.1", reason: "missing" });
     machine.register("x", { slots: 1 });
@@ -228,7 +228,7 @@ describe("a lease", () => {
     return proposed;
   }
 
-  test("that heartbeats do not list for a period is missing, and continues when it is listed again", () => {
+  test("expires as missing if heartbeats omit it for a lease period, unless one lists it again in time", () => {
     expect(beats(START, START + LEASE_MS - THIRD, [])).toEqual([]);
     apply(beat(START + LEASE_MS - 1, ["a.1"]).propose, START + LEASE_MS - 1);
     const since = START + LEASE_MS;
@@ -240,7 +240,7 @@ describe("a lease", () => {
     expect(beats(since + LEASE_MS, since + 3 * LEASE_MS, [])).toEqual([]);
   });
 
-  test("of a worker without heartbeats is not missing before the worker is dead", () => {
+  test("does not expire before its unresponsive worker is declared dead", () => {
     beat(START, ["a.1"]);
     apply(liveness.due(START + LEASE_MS), START + LEASE_MS);
     expect(liveness.due(START + 2 * LEASE_MS - 1)).toEqual([]);
@@ -248,7 +248,7 @@ describe("a lease", () => {
     expect(liveness.due(START + 2 * LEASE_MS)).toEqual([state("dead")]);
   });
 
-  test("of a worker that pulls without heartbeats ends when it expires", () => {
+  test("expires if its worker keeps pulling but sends no heartbeats", () => {
     const proposed: CommandBody[] = [];
     for (let now = START; now < START + 2 * LEASE_MS; now += 1_000) {
       liveness.heard("w", "boot-1", now);
@@ -259,7 +259,7 @@ describe("a lease", () => {
     expect(liveness.due(START + 2 * LEASE_MS + THIRD)).toEqual([expire("a.1", "missing")]);
   });
 
-  test("that was returned again keeps its expiry time: pulls and heartbeats that do not list it do not extend it", () => {
+  test("is not extended by pulls that return it again, or by heartbeats that omit it", () => {
     const later = START + LEASE_MS;
     for (const now of [START + 5_000, later]) {
       liveness.heard("w", "boot-1", now);
@@ -273,7 +273,7 @@ describe("a lease", () => {
     expect(liveness.expiresAt("a.1", later + THIRD)).toBe(later + THIRD + 2 * LEASE_MS);
   });
 
-  test("that is granted after a long wait without heartbeats has its full time", () => {
+  test("gets its full duration even if its worker had long been waiting without heartbeats", () => {
     machine.complete("a.1", "w");
     for (let now = START; now < START + 3 * LEASE_MS; now += THIRD) {
       liveness.heard("w", "boot-1", now);
@@ -292,7 +292,7 @@ describe("a lease", () => {
     expect(liveness.due(now + 2 * LEASE_MS)).toEqual([expire("b.1", "missing")]);
   });
 
-  test("that has timed out before the first check is due at once", () => {
+  test("that has timed out before the first check is due immediately", () => {
     expect(liveness.due(START + 500)).toEqual([]);
     machine.submit({ task_id: "b", max_runtime_ms: 1 });
     machine.grant("w", 1);
@@ -300,7 +300,7 @@ describe("a lease", () => {
     expect(liveness.due(START + 500)).toEqual([expire("b.1", "timed-out")]);
   });
 
-  test("with a grant time before its pull ends when its worker is dead", () => {
+  test("that is timestamped before its pull ends as worker-lost, not missing, if the worker dies", () => {
     const pulled = START + 900;
     liveness.heard("w", "boot-1", pulled);
     machine.submit({ task_id: "b" });
@@ -313,7 +313,7 @@ describe("a lease", () => {
     expect(machine.task("b").attempts).toMatchObject([{ outcome: "worker-lost" }]);
   });
 
-  test("that timed out while there was no leader lasts one more heartbeat interval, so that a finished proof is accepted", () => {
+  test("that timed out during an election gets one more heartbeat interval to deliver its proof", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1 });
     machine.grant("w", 1);
     const elected = START + 60_000;
@@ -328,7 +328,7 @@ describe("a lease", () => {
   test.each([
     ["the same leader", START],
     ["a new leader", START + LEASE_MS],
-  ])("of a crashed worker spends no attempt when its time limit passes under %s", (_, elected) => {
+  ])("held by a crashed worker does not count as an attempt when it times out under %s", (_, elected) => {
     machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS });
     machine.grant("w", 1);
     lead(elected);
@@ -336,7 +336,7 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts: [{ outcome: "worker-lost" }] });
   });
 
-  test("of a worker that crashes just before the time limit does not fail the task on its last attempt", () => {
+  test("on the last attempt does not fail the task if its worker crashes just before the time limit", () => {
     machine.submit({ task_id: "b", max_runtime_ms: THIRD + 1, max_attempts: 1 });
     machine.grant("w", 1);
     apply(beat(START + THIRD, ["a.1", "b.1"]).propose, START + THIRD);
@@ -350,18 +350,21 @@ describe("a lease", () => {
   test.each([
     ["lists it", ["a.1", "b.1"], "failed", "timed-out"],
     ["has never received it", ["a.1"], "pending", "missing"],
-  ])("for the last attempt ends after its time limit if its worker %s", (_, listed, status, outcome) => {
-    machine.submit({ task_id: "b", max_runtime_ms: 1, max_attempts: 1 });
-    machine.grant("w", 1);
-    for (let now = START + THIRD; now <= START + 2 * LEASE_MS; now += THIRD) {
-      apply(beat(now, listed).propose, now);
-      apply(liveness.due(now), now);
-    }
-    const ended_at = START + THIRD + (outcome === "missing" ? LEASE_MS : 0);
-    expect(machine.task("b")).toMatchObject({ status, attempts: [{ outcome, ended_at }] });
-  });
+  ])(
+    "that exceeds its time limit on the last attempt has the right outcome if its worker %s",
+    (_, listed, status, outcome) => {
+      machine.submit({ task_id: "b", max_runtime_ms: 1, max_attempts: 1 });
+      machine.grant("w", 1);
+      for (let now = START + THIRD; now <= START + 2 * LEASE_MS; now += THIRD) {
+        apply(beat(now, listed).propose, now);
+        apply(liveness.due(now), now);
+      }
+      const ended_at = START + THIRD + (outcome === "missing" ? LEASE_MS : 0);
+      expect(machine.task("b")).toMatchObject({ status, attempts: [{ outcome, ended_at }] });
+    },
+  );
 
-  test("spends no attempt if only the socket of its vanished machine is still open at its time limit", () => {
+  test("does not count as an attempt if it times out while its vanished worker's socket is still open", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1.5 * LEASE_MS });
     machine.grant("w", 1);
     for (let now = START; now <= START + 2 * LEASE_MS; now += 100) {
@@ -371,7 +374,7 @@ describe("a lease", () => {
     expect(machine.task("b")).toMatchObject({ status: "pending", attempts_spent: 0 });
   });
 
-  test("that has exceeded its time limit in silence lasts one more heartbeat interval when its worker returns", () => {
+  test("that timed out while its worker was unresponsive gets one more heartbeat interval when the worker returns", () => {
     machine.submit({ task_id: "b", max_runtime_ms: LEASE_MS });
     machine.grant("w", 1);
     const now = START + 1.5 * LEASE_MS;
@@ -381,7 +384,7 @@ describe("a lease", () => {
     expect(liveness.due(now + THIRD)).toEqual([expire("b.1", "timed-out")]);
   });
 
-  test("whose timeout was not applied before its worker fell silent does not keep the leader busy", () => {
+  test("does not make the leader spin if its worker stops responding before the timeout is applied", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1 });
     machine.grant("w", 1);
     expect(liveness.due(START + 1)).toEqual([expire("b.1", "timed-out")]);
@@ -389,7 +392,7 @@ describe("a lease", () => {
     expect(liveness.nextDue).toBeGreaterThan(START + LEASE_MS);
   });
 
-  test("of a worker that only registers repeatedly ends when it expires", () => {
+  test("expires if its worker keeps re-registering but sends no heartbeats", () => {
     const proposed: CommandBody[] = [];
     for (let now = START; now <= START + 2 * LEASE_MS; now += THIRD) {
       machine.time = now;
@@ -399,7 +402,7 @@ describe("a lease", () => {
     expect(proposed).toEqual([expire("a.1", "missing")]);
   });
 
-  test("that heartbeats do not list is missing after a period, also if its worker registers meanwhile", () => {
+  test("that heartbeats omit expires after one lease period, even if its worker re-registers", () => {
     const proposed: CommandBody[] = [];
     for (let now = START; now < START + LEASE_MS; now += THIRD) {
       proposed.push(...beat(now).propose, ...liveness.due(now));
@@ -411,7 +414,7 @@ describe("a lease", () => {
     expect(liveness.due(START + LEASE_MS)).toEqual([expire("a.1", "missing")]);
   });
 
-  test("that exceeds its task's run time has timed out, to the millisecond, even with heartbeats", () => {
+  test("times out exactly at its task's max_runtime_ms, even with heartbeats", () => {
     machine.submit({ task_id: "b", max_runtime_ms: 1_500 });
     machine.submit({ task_id: "c", max_runtime_ms: 2_500 });
     machine.grant("w", 2);

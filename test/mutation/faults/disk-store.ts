@@ -186,7 +186,7 @@ export const diskStore: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/grown-cluster.test.ts",
-      "a new leader refuses a circuit whose results would go to the first host's disk",
+      "a new leader rejects a circuit whose results would be stored on the first host's disk",
     ),
   },
   {

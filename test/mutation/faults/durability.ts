@@ -56,7 +56,10 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: "const hasVoted = durable?.term === state.term && durable.vote === state.id;",
     after: "const hasVoted = durable?.vote === state.id;",
-    killer: test(TESTS, "does not count a vote for an earlier term that became durable meanwhile"),
+    killer: test(
+      TESTS,
+      "does not count a candidate's own vote if it becomes durable only after the next term has started",
+    ),
   },
   {
     id: "replaced-entries-durable",
@@ -65,7 +68,7 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/log.ts",
     before: "    for (const batch of this.#writing) batch.through = Math.min(batch.through, index - 1);\n",
     after: "",
-    killer: test(TESTS, "trap 36: a completed write does not make entries durable that replaced its own"),
+    killer: test(TESTS, "trap 36: completing a write does not mark the entries that overwrote it as durable"),
   },
   {
     id: "applies-again",
@@ -74,7 +77,10 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/restore.ts",
     before: "new RaftLog(log, sizeOf, { commit, applied, lastTime })",
     after: "new RaftLog(log, sizeOf, { commit, applied: base, lastTime })",
-    killer: test(TESTS, "trap 37: at any step of a batch neither repeats nor loses a command"),
+    killer: test(
+      TESTS,
+      "trap 37: never duplicates or loses a command, whichever step of a batch it interrupts",
+    ),
   },
   {
     id: "applied-not-committed",
@@ -103,7 +109,7 @@ export const durability: readonly Mutation[] = [
     after: "quorumReached(this.#context.log.last.index, ",
     killer: test(
       "test/raft/quorum.test.ts",
-      "trap 46: it elects itself once its vote is durable, and commits entries once they are",
+      "trap 46: elects itself and commits entries only once the writes are durable",
     ),
   },
   {
@@ -115,7 +121,7 @@ export const durability: readonly Mutation[] = [
     after: "state.log.installed);\n",
     killer: test(
       "test/raft/quorum.test.ts",
-      "trap 46: it elects itself once its vote is durable, and commits entries once they are",
+      "trap 46: elects itself and commits entries only once the writes are durable",
     ),
   },
   {
@@ -137,7 +143,7 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "this.leader = hardState.leader === options.id ? undefined : hardState.leader;",
     after: "this.leader = hardState.leader;",
-    killer: test(TESTS, "ends leadership, and the replica does not name itself as the leader"),
+    killer: test(TESTS, "turns a leader into a follower that no longer reports itself as the leader"),
   },
   {
     id: "reads-unwritten",
@@ -146,7 +152,10 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/log.ts",
     before: "if (index >= this.#tailStart) return this.#tail",
     after: "if (index > this.#tailStart) return this.#tail",
-    killer: test(TESTS, "a durable batch without entries makes no later entries durable"),
+    killer: test(
+      TESTS,
+      "acknowledge a duplicate append in sendAfterPersist, without writing its entries again",
+    ),
   },
   {
     id: "vote-not-written",
@@ -155,6 +164,6 @@ export const durability: readonly Mutation[] = [
     file: "src/raft/outbox.ts",
     before: "hardState.term !== before.term || hardState.vote !== before.vote;",
     after: "hardState.term !== before.term;",
-    killer: test(TESTS, "trap 02: holds a vote back also if its term is already durable"),
+    killer: test(TESTS, "trap 02: holds a vote back even if its term is already durable"),
   },
 ];

@@ -11,7 +11,10 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "      this.vote = undefined;\n",
     after: "",
-    killer: test(TESTS, "trap 04: a vote binds only for its own term"),
+    killer: test(
+      TESTS,
+      "trap 04: a replica votes for one candidate per term, and may vote differently in the next",
+    ),
   },
   {
     id: "second-vote",
@@ -20,7 +23,10 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: "return vote === candidate || (vote === undefined && leader === undefined);",
     after: "return vote === candidate || leader === undefined;",
-    killer: test(TESTS, "trap 04: a vote binds only for its own term"),
+    killer: test(
+      TESTS,
+      "trap 04: a replica votes for one candidate per term, and may vote differently in the next",
+    ),
   },
   {
     id: "longer-log-wins",
@@ -30,7 +36,10 @@ export const elections: readonly Mutation[] = [
     before:
       "other.term > this.#last.term || (other.term === this.#last.term && other.index >= this.#last.index)",
     after: "other.index >= this.#last.index",
-    killer: test(TESTS, "trap 05: a voter refuses a candidate whose log is less up to date (%s)"),
+    killer: test(
+      TESTS,
+      "trap 05: a vote is granted only if the candidate's log is at least as up to date (%s)",
+    ),
   },
   {
     id: "newer-term-wins",
@@ -40,7 +49,10 @@ export const elections: readonly Mutation[] = [
     before:
       "other.term > this.#last.term || (other.term === this.#last.term && other.index >= this.#last.index)",
     after: "other.term >= this.#last.term",
-    killer: test(TESTS, "trap 05: a voter refuses a candidate whose log is less up to date (%s)"),
+    killer: test(
+      TESTS,
+      "trap 05: a vote is granted only if the candidate's log is at least as up to date (%s)",
+    ),
   },
   {
     id: "timer-not-reset",
@@ -60,7 +72,7 @@ export const elections: readonly Mutation[] = [
     after: "    state.vote = from;\n  }\n  state.resetElectionTimer();\n",
     killer: test(
       TESTS,
-      "trap 10: pre-votes, refused votes and former leaders do not reset the election timer",
+      "trap 10: pre-votes, rejected vote requests and stale leaders do not reset the election timer",
     ),
   },
   {
@@ -72,7 +84,7 @@ export const elections: readonly Mutation[] = [
     after: "    if (term < this.term) this.resetElectionTimer();\n    if (term < this.term) return false;\n",
     killer: test(
       TESTS,
-      "trap 10: pre-votes, refused votes and former leaders do not reset the election timer",
+      "trap 10: pre-votes, rejected vote requests and stale leaders do not reset the election timer",
     ),
   },
   {
@@ -82,7 +94,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: '  const answer = { type: "pre-vote-response"',
     after: '  if (granted) state.resetElectionTimer();\n  const answer = { type: "pre-vote-response"',
-    killer: test(TESTS, "trap 11: a pre-vote request changes neither hard state, role, leader nor wakeAt"),
+    killer: test(TESTS, "trap 11: a pre-vote request does not change the hard state, role, leader or wakeAt"),
   },
   {
     id: "pre-vote-changes-term",
@@ -92,7 +104,7 @@ export const elections: readonly Mutation[] = [
     before: "  const hasVote = term > state.term ||",
     after:
       "  if (term > state.term) state.becomeFollower(term, undefined);\n  const hasVote = term > state.term ||",
-    killer: test(TESTS, "trap 11: a pre-vote request changes neither hard state, role, leader nor wakeAt"),
+    killer: test(TESTS, "trap 11: a pre-vote request does not change the hard state, role, leader or wakeAt"),
   },
   {
     id: "refusal-term-ignored",
@@ -101,7 +113,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: "  if (!granted && term > state.term) state.becomeFollower(term, undefined);\n",
     after: "",
-    killer: test(TESTS, "trap 12: a refused pre-vote carries the newer term"),
+    killer: test(TESTS, "trap 12: a pre-vote rejection carries the voter's newer term"),
   },
   {
     id: "refusal-hides-term",
@@ -110,7 +122,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: "term: granted ? term : state.term }",
     after: "term }",
-    killer: test(TESTS, "trap 12: a refused pre-vote carries the newer term"),
+    killer: test(TESTS, "trap 12: a pre-vote rejection carries the voter's newer term"),
   },
   {
     id: "pre-candidate-keeps-leader",
@@ -119,10 +131,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "    this.leader = undefined;\n    this.resetElectionTimer();\n    return candidacy;",
     after: "    this.resetElectionTimer();\n    return candidacy;",
-    killer: test(
-      TESTS,
-      "trap 13: two candidates do not refuse each other because of the leader that both lost",
-    ),
+    killer: test(TESTS, "trap 13: leader stickiness does not make two pre-candidates reject each other"),
   },
   {
     id: "transfer-ignored",
@@ -160,7 +169,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "this.leader !== undefined && this.leader !== candidate && ",
     after: "this.leader !== undefined && ",
-    killer: test(TESTS, "a leader that was restarted is elected again at once"),
+    killer: test(TESTS, "a restarted leader is reelected immediately"),
   },
   {
     id: "candidates-stay",
@@ -169,7 +178,7 @@ export const elections: readonly Mutation[] = [
     before:
       'if (this.role.type === "pre-candidate" && candidate < this.id) this.role = { type: "follower" };',
     after: "",
-    killer: test(TESTS, "one of two replicas that campaign at the same time wins"),
+    killer: test(TESTS, "when two replicas campaign simultaneously, one of them wins"),
   },
   {
     id: "voter-campaigns",
@@ -177,7 +186,10 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "Math.max(this.electionDueAt, this.now + this.options.timing.heartbeatInterval)",
     after: "this.electionDueAt",
-    killer: test(TESTS, "a replica does not campaign against the one to which it has just promised its vote"),
+    killer: test(
+      TESTS,
+      "a replica delays its own campaign by one heartbeat interval after granting a pre-vote",
+    ),
   },
   {
     id: "candidate-asks-once",
@@ -185,7 +197,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: '  else if (!mayWin && state.role.type === "pre-candidate") requestPreVotes(state);\n',
     after: "",
-    killer: test(TESTS, "a candidate that was refused asks again when the voter has lost its leader too"),
+    killer: test(TESTS, "a rejected pre-candidate retries once the voter has also lost its leader"),
   },
   {
     id: "leader-gone-in-other-term",
@@ -195,7 +207,7 @@ export const elections: readonly Mutation[] = [
     after: ")",
     killer: test(
       TESTS,
-      "news that its leader is gone has no effect on a leader, in another term, or in an idle group",
+      "reportLeaderGone has no effect on a leader, for a different term, or in an idle group",
     ),
   },
   {
@@ -207,7 +219,7 @@ export const elections: readonly Mutation[] = [
     after: "this.leader !== candidate",
     killer: test(
       "test/raft/quiescence.test.ts",
-      "trap 15: for voters with a pre-vote request, which they grant because leader stickiness has ended",
+      "trap 15: a pre-vote request wakes the voters, which grant it because leader stickiness has expired",
     ),
   },
   {
@@ -217,7 +229,10 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "min + Math.floor(this.options.random() * (max - min))",
     after: "min",
-    killer: test(TESTS, "trap 42: replicas rarely time out together, and each timeout is drawn again"),
+    killer: test(
+      TESTS,
+      "trap 42: election timeouts are randomized each time, so replicas rarely time out together",
+    ),
   },
   {
     id: "campaign-wakes-leader",
@@ -226,10 +241,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: '    if (state.role.type === "leader") return;\n    state.wake();\n',
     after: "    state.wake();\n",
-    killer: test(
-      "test/raft/quiescence.test.ts",
-      "not for a leader whose host calls campaign, which has no effect",
-    ),
+    killer: test("test/raft/quiescence.test.ts", "calling campaign on the leader does not wake it"),
   },
   {
     id: "pre-vote-counts-as-vote",
@@ -238,7 +250,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: 'if (state.role.type !== "pre-candidate" || (granted',
     after: 'if (!("votes" in state.role) || (granted',
-    killer: test(TESTS, "trap 45: pre-vote grants that arrive after the election start no second campaign"),
+    killer: test(TESTS, "trap 45: late pre-vote grants do not start a second campaign"),
   },
   {
     id: "old-pre-votes",
@@ -247,7 +259,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: " || (granted && term !== state.term + 1)) return;",
     after: ") return;",
-    killer: test(TESTS, "trap 45: pre-vote grants that arrive after the election start no second campaign"),
+    killer: test(TESTS, "trap 45: late pre-vote grants do not start a second campaign"),
   },
   {
     id: "old-votes",
@@ -256,7 +268,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: 'if (state.role.type !== "candidate" || term !== state.term) return;',
     after: 'if (state.role.type !== "candidate") return;',
-    killer: test(TESTS, "votes of an earlier term are not counted"),
+    killer: test(TESTS, "votes from an earlier term are not counted"),
   },
   {
     id: "vote-revoked",
@@ -265,7 +277,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: "if (votes.get(voter) !== true) votes.set(voter, granted);",
     after: "votes.set(voter, granted);",
-    killer: test(TESTS, "a late refusal does not revoke a vote"),
+    killer: test(TESTS, "a late rejection does not revoke a granted vote"),
   },
   {
     id: "second-leader",
@@ -292,7 +304,10 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "    if (term > this.term) {\n      this.#enterTerm(term);",
     after: "    if (term >= this.term) {\n      this.#enterTerm(term);",
-    killer: test(TESTS, "trap 04: a vote stays after a candidacy or leadership that ends within its term"),
+    killer: test(
+      TESTS,
+      "trap 04: a candidate or leader that steps down does not vote again in the same term",
+    ),
   },
   {
     id: "vote-does-not-reset-timer",
@@ -303,7 +318,7 @@ export const elections: readonly Mutation[] = [
     after: "    state.vote = from;\n",
     killer: test(
       TESTS,
-      "trap 10: pre-votes, refused votes and former leaders do not reset the election timer",
+      "trap 10: pre-votes, rejected vote requests and stale leaders do not reset the election timer",
     ),
   },
   {
@@ -325,7 +340,7 @@ export const elections: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: 'this.role = { type: "candidate", votes: new Map() };\n    this.resetElectionTimer();\n',
     after: 'this.role = { type: "candidate", votes: new Map() };\n',
-    killer: test(TESTS, "trap 42: a new timeout is drawn after an election without a winner"),
+    killer: test(TESTS, "trap 42: a replica picks a new random timeout after an election without a winner"),
   },
   {
     id: "pre-vote-without-vote",
@@ -336,7 +351,7 @@ export const elections: readonly Mutation[] = [
     after: "const hasVote = term >= state.term;",
     killer: test(
       TESTS,
-      "a pre-vote for the term that the voter is in is granted only while its vote is free",
+      "a pre-vote for the voter's current term is granted unless it has voted for another candidate",
     ),
   },
 ];

@@ -111,7 +111,9 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "rest.filter((id) => members.storedBy(id) < barrier)",
     after: "rest.filter((id) => !members.reaches(id))",
-    killer: changes("a removal does not count on a voter that answers heartbeats while its storage hangs"),
+    killer: changes(
+      "a removal is rejected if it relies on a voter that responds to heartbeats but whose storage hangs",
+    ),
   },
   {
     id: "old-entries-counted",
@@ -127,7 +129,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "if (stored < barrier)",
     after: "if (!members.reaches(learner))",
-    killer: changes("a learner that answers a greeting and stores no entry is not promoted"),
+    killer: changes("a learner that responds to /peer/hello but stores no entries is not promoted"),
   },
   {
     id: "removal-checked-once",
@@ -135,7 +137,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "await this.#objectionNow(rest)",
     after: "await this.#objection(rest, barrier)",
-    killer: changes("a removal is refused if a voter fails while the leaving replica finishes its requests"),
+    killer: changes("a removal is rejected if another voter fails while the departing replica is draining"),
   },
   {
     id: "barrier-not-awaited",
@@ -143,7 +145,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "if (raft.status.applied >= index) return index;",
     after: "return index;",
-    killer: changes("a leader that is cut off does not confirm that it leads"),
+    killer: changes("a partitioned leader rejects a transfer to itself with not-leader"),
   },
   {
     id: "transfer-to-dead-voter",
@@ -151,7 +153,7 @@ export const failover: readonly Mutation[] = [
     file: "src/replica/membership/leadership-transfer.ts",
     before: 'if (matched < barrier && raft.status.role === "leader")',
     after: "if (!members.reaches(successor))",
-    killer: changes("no transfer begins to a voter that has died"),
+    killer: changes("a transfer to a dead voter is rejected without interrupting writes"),
   },
   {
     id: "other-successor-reported",
@@ -204,7 +206,7 @@ export const failover: readonly Mutation[] = [
     after: "{ this.#failedAt.clear(); this.#failedAt.set(successor, this.#options.now()); }",
     killer: test(
       "test/replica/change-evidence.test.ts",
-      "repeated transfers get past two of five voters that cannot ask for votes",
+      "a transfer without a target skips the voters to which earlier transfers failed",
     ),
   },
   {

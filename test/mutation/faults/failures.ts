@@ -234,7 +234,7 @@ export const failures: readonly Mutation[] = [
     after: "command",
     killer: test(
       "test/replica/fault-wait.test.ts",
-      "a task survives a lost connection after a long last round, but not endless ones",
+      "a task survives a transient failure late in its last round, but fails if such failures continue",
     ),
   },
   {

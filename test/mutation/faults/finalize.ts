@@ -2,7 +2,10 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const VIRTUAL = "test/replica/finalize.test.ts";
-const WAITS = test(VIRTUAL, "a group founded with rules %i waits for the operator");
+const WAITS = test(
+  VIRTUAL,
+  "a cluster bootstrapped with version %i uses the newest version only after finalizing",
+);
 const BESIDE_OLDER = test(
   "test/upgrade/finalize.system.test.ts",
   "a cluster keeps the old rules and can go back until every member has confirmed the new ones",
@@ -34,7 +37,7 @@ export const finalizing: readonly Mutation[] = [
     file: "src/state-machine/rules.ts",
     before: "Math.max(AUTOMATIC_RULES, founded ?? 1, applied)",
     after: "Math.max(AUTOMATIC_RULES, applied)",
-    killer: test(VIRTUAL, "a new group uses the newest rules, and has nothing to finalize"),
+    killer: test(VIRTUAL, "a new cluster uses the newest state machine version, and has nothing to finalize"),
   },
   {
     id: "silence-confirms-rules",
@@ -44,7 +47,7 @@ export const finalizing: readonly Mutation[] = [
     after: "return undefined;",
     killer: test(
       VIRTUAL,
-      "a silent member keeps the upgrade from being finalized, although it had the new rules",
+      "an unreachable replica blocks finalizing, even if it supported the new version earlier",
     ),
   },
   {
@@ -53,7 +56,7 @@ export const finalizing: readonly Mutation[] = [
     file: FINALIZE,
     before: "if (idOf(introduction) === member) return",
     after: "if (true) return",
-    killer: test(VIRTUAL, "a member that has lost its storage must be replaced first"),
+    killer: test(VIRTUAL, "a replica that has lost its storage blocks finalizing"),
   },
   {
     id: "older-member-confirms-rules",

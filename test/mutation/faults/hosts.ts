@@ -191,7 +191,7 @@ export const hosts: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/host-identity.unit.test.ts",
-      "a call from a cluster with another id does not make a marked host found its own",
+      "a call from a cluster with a different ID does not make a host that lost its storage bootstrap again",
     ),
   },
   {
@@ -202,7 +202,7 @@ export const hosts: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/host-identity.unit.test.ts",
-      "a member that has only paused keeps its recorded address, although an older one works too",
+      "a replica's configured address replaces its recorded one only if the recorded one stops working",
     ),
   },
 ];

@@ -5,12 +5,12 @@ const elections = (title: string) => test("test/replica/slow-elections.test.ts",
 const removals = (title: string) => test("test/replica/removal-in-failover.test.ts", title);
 const slow = (title: string) => test("test/replica/slow-links.test.ts", title);
 const LARGE_TASK = slow(
-  "with the profile %s, round trips of %s ms and a transfer of %s ms, a large task is sent once and accepted",
+  "a large task is sent only once and accepted (%s profile, %s ms round trips, %s ms transfer)",
 );
-const REMEDY = slow("with the profile %s and round trips of %s ms are told the remedy");
+const REMEDY = slow("warn about the latency, with advice on the profile (%s profile, %s ms round trips)");
 const ROUTER = "src/router/cluster-client/cluster-client.ts";
 const PEERS = "src/replica/peers/peers.ts";
-const SLOW_ELECTION = elections("with the profile %s and round trips of %s ms, a lost leader is replaced");
+const SLOW_ELECTION = elections("a failed leader is replaced (%s profile, %s ms round trips)");
 
 export const links: readonly Mutation[] = [
   {
@@ -35,7 +35,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: '(type === "pre-vote-request" && isHeard)',
     after: 'type === "pre-vote-request"',
-    killer: elections("a group whose network heals after a long outage soon has a leader"),
+    killer: elections("a cluster elects a leader soon after a long network outage ends"),
   },
   {
     id: "removal-outlasts-router",
@@ -44,7 +44,7 @@ export const links: readonly Mutation[] = [
     before: "Math.min(WORK_MS_MAX, wait_ms - COMMIT_MS)",
     after: "WORK_MS_MAX",
     killer: removals(
-      "a removal ends within the router's time, although the leader changes while a client waits",
+      "a removal finishes within the router's timeout, even if the leader changes while a client is long-polling",
     ),
   },
   {
@@ -53,7 +53,7 @@ export const links: readonly Mutation[] = [
     file: "src/replica/membership/member-commands.ts",
     before: "if (!leads) this.#drainingUntil",
     after: "this.#drainingUntil",
-    killer: removals("a `retire` that arrives after its addressee was elected does not stop the new leader"),
+    killer: removals("a delayed `retire` request does not stop a replica that has since been elected leader"),
   },
   {
     id: "large-call-given-up",
@@ -77,7 +77,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: "Math.min(transfer_ms, Math.max(0, state.heardAt - startedAt))",
     after: "transfer_ms",
-    killer: slow("a transfer to a follower that falls silent is given up within the usual second"),
+    killer: slow("a transfer to an unresponsive follower is aborted after the usual one-second timeout"),
   },
   {
     id: "lost-large-call-never-ends",
@@ -85,7 +85,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: "Math.min(transfer_ms, Math.max(0, state.heardAt - startedAt))",
     after: "Math.max(0, state.heardAt - startedAt)",
-    killer: slow("a large call that is lost while heartbeats arrive is repeated"),
+    killer: slow("a lost large call is retried, even though heartbeats keep arriving"),
   },
   {
     id: "heartbeat-sent-once",
@@ -103,7 +103,7 @@ export const links: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/address-transport.test.ts",
-      "a call that may overtake has no number, so that it neither waits nor leaves a gap",
+      "an unordered call has no sequence number, so it neither waits for others nor leaves a gap",
     ),
   },
   {
@@ -112,7 +112,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: "TRANSFER_TIMEOUT_MS, ANSWER_CHARACTERS_MAX)",
     after: "TRANSFER_TIMEOUT_MS, 0)",
-    killer: slow("a snapshot arrives although each chunk takes 8 s"),
+    killer: slow("a snapshot is installed even if each chunk takes 8 s"),
   },
   {
     id: "transfer-taken-for-stall",
@@ -120,7 +120,7 @@ export const links: readonly Mutation[] = [
     file: "src/replica/membership/members.ts",
     before: "peers.congested_ms(member) > partition_detection_ms / 2",
     after: "false",
-    killer: slow("no replica is called stuck while a large entry is on its way"),
+    killer: slow("all replicas stay healthy while a large entry is in transit"),
   },
   {
     id: "failed-transfer-hides-stall",
@@ -128,7 +128,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: " && !hasFailedWrite",
     after: "",
-    killer: slow("replicas that a large entry never reaches are called stuck, although heartbeats arrive"),
+    killer: slow("replicas stop reporting healthy if a large entry never arrives, even though heartbeats do"),
   },
   {
     id: "heartbeats-congest-link",
@@ -136,7 +136,7 @@ export const links: readonly Mutation[] = [
     file: PEERS,
     before: "messages.some(causesWrite) ? body.length : 0",
     after: "body.length",
-    killer: slow("get entries while the near majority confirms many reads"),
+    killer: slow("still receive entries while a nearby quorum confirms many reads"),
   },
   {
     id: "router-gives-up-large-command",
@@ -176,7 +176,7 @@ export const links: readonly Mutation[] = [
     file: "src/replica/peers/round-trips.ts",
     before: "Math.min(...samples)",
     after: "Math.max(...samples)",
-    killer: slow("are not confused with a host that pauses"),
+    killer: slow("are not reported when a host is merely paused"),
   },
   {
     id: "nat64-is-private",

@@ -14,7 +14,7 @@ export const membership: readonly Mutation[] = [
     after: "leadership.catchUpRefusal(successor, now)",
     killer: test(
       TRANSFERS,
-      "trap 19: is refused during a membership change and before an entry of the term is committed",
+      "trap 19: is rejected during a membership change, and before the leader commits in its term",
     ),
   },
   {
@@ -26,7 +26,7 @@ export const membership: readonly Mutation[] = [
     after: "leadership.changeRefusal(now)",
     killer: test(
       TRANSFERS,
-      "trap 19: is refused if the successor has not caught up, has no vote or already leads",
+      "trap 19: is rejected if the successor is behind, is not a voter, or is already the leader",
     ),
   },
   {
@@ -38,7 +38,7 @@ export const membership: readonly Mutation[] = [
     after: "if (log.termAt",
     killer: test(
       TRANSFERS,
-      "trap 19: is ignored by a successor that does not have the leader's last entry durably",
+      "trap 19: is ignored by a successor that has not persisted the leader's last entry",
     ),
   },
   {
@@ -57,7 +57,10 @@ export const membership: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: '    if (successor !== undefined) return refused({ type: "transferring", successor });\n',
     after: "",
-    killer: test(TRANSFERS, "refuses proposals and changes meanwhile, and names the successor"),
+    killer: test(
+      TRANSFERS,
+      "makes the leader reject proposals and membership changes, with a hint about the successor",
+    ),
   },
   {
     id: "endless-transfer",
@@ -110,7 +113,7 @@ export const membership: readonly Mutation[] = [
       "  for (const { voters } of membershipsOf(configuration)) {\n    const descending = voters.map(reachedBy)",
     after:
       "  for (const { voters, learners } of membershipsOf(configuration)) {\n    const descending = [...voters, ...learners].map(reachedBy)",
-    killer: test(TESTS, "trap 23: is counted neither for commitment nor for an election"),
+    killer: test(TESTS, "trap 23: does not count toward the quorum that commits an entry"),
   },
   {
     id: "learner-refuses-vote",
@@ -119,10 +122,7 @@ export const membership: readonly Mutation[] = [
     file: "src/raft/elections.ts",
     before: "return state.configuration !== undefined && ",
     after: "return state.isVoter && ",
-    killer: test(
-      TESTS,
-      "trap 23: votes for the only possible leader although it has not received its own promotion",
-    ),
+    killer: test(TESTS, "trap 23: votes even if it has not yet learned of its own promotion"),
   },
   {
     id: "hasty-promotion",
@@ -141,7 +141,10 @@ export const membership: readonly Mutation[] = [
     before:
       "return (this.next > commit || this.entriesDueAt !== undefined) && this.isResponsive(now, peerTimeout);",
     after: "return this.isResponsive(now, peerTimeout);",
-    killer: test(TESTS, "trap 24: is not promoted while committed entries wait for room in its window"),
+    killer: test(
+      TESTS,
+      "trap 24: is not promoted while its full in-flight window is holding back committed entries",
+    ),
   },
   {
     id: "joint-completed-by-proposer",
@@ -165,7 +168,7 @@ export const membership: readonly Mutation[] = [
     after: "if (configuration === undefined) return;",
     killer: test(
       TESTS,
-      "trap 26: by itself as leader: it leads until the change is committed, does not count itself, then steps down",
+      "trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits",
     ),
   },
   {
@@ -175,7 +178,10 @@ export const membership: readonly Mutation[] = [
     file: "src/raft/quorum.ts",
     before: "  return membershipsOf(configuration).every(\n",
     after: "  return membershipsOf(configuration).some(\n",
-    killer: test("test/raft/quorum.test.ts", "of two memberships at once is a majority of each"),
+    killer: test(
+      "test/raft/quorum.test.ts",
+      "in a joint configuration requires a majority of both the old and the new voters",
+    ),
   },
   {
     id: "removed-leader-stays",
@@ -186,7 +192,7 @@ export const membership: readonly Mutation[] = [
     after: "",
     killer: test(
       TESTS,
-      "trap 26: by itself as leader: it leads until the change is committed, does not count itself, then steps down",
+      "trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits",
     ),
   },
   {
@@ -199,7 +205,7 @@ export const membership: readonly Mutation[] = [
       '    const current = this.#configuration;\n    const counted = current.type === "stable" && !this.isVoter(this.#id);\n    const all = counted ? { ...current, voters: [...current.voters, this.#id] } : current;\n    return quorumReached(all, (voter) => {\n',
     killer: test(
       TESTS,
-      "trap 26: by itself as leader: it leads until the change is committed, does not count itself, then steps down",
+      "trap 26: a leader that removes itself stops counting toward quorum, and steps down once that commits",
     ),
   },
   {
@@ -211,7 +217,7 @@ export const membership: readonly Mutation[] = [
     after: "let changed = false;",
     killer: test(
       TESTS,
-      "trap 27: is replaced by the previous one, with its votes and timers, if its entry is overwritten",
+      "trap 27: is rolled back, along with the replica's role and timers, if its entry is overwritten",
     ),
   },
   {
@@ -223,7 +229,7 @@ export const membership: readonly Mutation[] = [
     after: "",
     killer: test(
       TESTS,
-      "trap 27: is replaced by the previous one, with its votes and timers, if its entry is overwritten",
+      "trap 27: is rolled back, along with the replica's role and timers, if its entry is overwritten",
     ),
   },
   {
@@ -233,7 +239,7 @@ export const membership: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: "      if (!members.includes(peer)) this.peers.delete(peer);\n",
     after: "",
-    killer: test(TESTS, "ends replication, and responses of the removed replica are ignored"),
+    killer: test(TESTS, "makes the leader stop replicating to it and ignore its responses"),
   },
   {
     id: "response-of-removed",
@@ -242,7 +248,7 @@ export const membership: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "    if (peer === undefined) return undefined;\n    peer.respondedAt",
     after: "    peer.respondedAt",
-    killer: test(TESTS, "ends replication, and responses of the removed replica are ignored"),
+    killer: test(TESTS, "makes the leader stop replicating to it and ignore its responses"),
   },
   {
     id: "no-transfer-after-return",
@@ -253,7 +259,7 @@ export const membership: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/raft/transfers.test.ts",
-      "is possible to a follower that was unreachable for a while in which nothing was written",
+      "succeeds to a follower that was briefly unreachable but missed no entries",
     ),
   },
 ];

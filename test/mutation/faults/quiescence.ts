@@ -11,7 +11,10 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "const holdsAll = commit === last.index && heartbeat.commit === last.index;",
     after: "const holdsAll = commit === heartbeat.commit;",
-    killer: test(TESTS, "agrees only if it has the leader's whole log and all of it is committed"),
+    killer: test(
+      TESTS,
+      "agrees to quiesce only if it has the leader's entire log and all of it is committed",
+    ),
   },
   {
     id: "quiesces-with-lagging-follower",
@@ -20,7 +23,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "return this.#reachablePeers(now).every(({ matched }) => matched === index);",
     after: "return true;",
-    killer: test(TESTS, "stays awake while a reachable follower lacks entries"),
+    killer: test(TESTS, "stays awake while a reachable follower is missing entries"),
   },
   {
     id: "quiesces-without-agreement",
@@ -29,7 +32,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "if (quiesced && round <= this.#round)",
     after: "if (round <= this.#round)",
-    killer: test(TESTS, "stays awake while a follower does not agree"),
+    killer: test(TESTS, "stays awake until every follower agrees to quiesce"),
   },
   {
     id: "quiesces-during-read",
@@ -38,7 +41,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "if (this.#transfer !== undefined || !this.reads.isEmpty) return false;",
     after: "if (this.#transfer !== undefined) return false;",
-    killer: test(TESTS, "stays awake while a read waits for its round"),
+    killer: test(TESTS, "stays awake while a read is waiting for confirmation"),
   },
   {
     id: "quiesces-during-transfer",
@@ -47,7 +50,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "if (this.#transfer !== undefined || !this.reads.isEmpty) return false;",
     after: "if (!this.reads.isEmpty) return false;",
-    killer: test(TESTS, "stays awake during a leadership transfer, so that the transfer ends in time"),
+    killer: test(TESTS, "stays awake during a leadership transfer, so that the transfer can time out"),
   },
   {
     id: "quiesces-after-request",
@@ -65,7 +68,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "message.round > (this.#quiescedRound ?? BEFORE_ALL_ROUNDS)",
     after: "message.round >= BEFORE_ALL_ROUNDS",
-    killer: test(TESTS, "not with an earlier message that arrives late or twice"),
+    killer: test(TESTS, "a delayed or duplicated message does not wake any replica"),
   },
   {
     id: "does-not-wake",
@@ -74,7 +77,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "    this.#quiescedRound = undefined;\n    if (this.role.type",
     after: "    if (this.role.type",
-    killer: test(TESTS, "for a follower with an append, and its election timer runs again"),
+    killer: test(TESTS, "an append wakes a follower and restarts its election timer"),
   },
   {
     id: "quorum-lost-in-quiescence",
@@ -83,7 +86,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: "    this.respondedAt = now;\n    this.contactedAt = now - this.#timing.heartbeatInterval;\n",
     after: "    this.contactedAt = now - this.#timing.heartbeatInterval;\n",
-    killer: test(TESTS, "for a leader with %s, which is served after any time"),
+    killer: test(TESTS, "a leader wakes up and serves %s, even after an hour"),
   },
   {
     id: "late-quiesce-proposal",
@@ -92,7 +95,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "const isNewest = heartbeat.round >= state.roundSeen;",
     after: "const isNewest = true;",
-    killer: test(TESTS, "ignores a proposal that was overtaken by a later message"),
+    killer: test(TESTS, "ignores a quiesce request that a newer message has overtaken"),
   },
   {
     id: "quiesces-before-leader-commits",
@@ -101,7 +104,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "commit === last.index && heartbeat.commit === last.index",
     after: "commit === last.index",
-    killer: test(TESTS, "ignores a proposal that was overtaken by a later message"),
+    killer: test(TESTS, "ignores a quiesce request that a newer message has overtaken"),
   },
   {
     id: "proposals-do-not-postpone",
@@ -119,7 +122,7 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: '    if (role.type === "leader") role.leadership.active(now);\n  }\n\n  extendTimeouts',
     after: "  }\n\n  extendTimeouts",
-    killer: test(TESTS, "does not quiesce while the leader's host calls stayAwake, and does afterwards"),
+    killer: test(TESTS, "quiesces only after the leader's host stops calling stayAwake"),
   },
   {
     id: "never-asks-before-terms",
@@ -128,6 +131,9 @@ export const quiescence: readonly Mutation[] = [
     file: "src/raft/replica-state.ts",
     before: "return this.term === this.#ledTerm;",
     after: "return this.#ledTerm !== undefined;",
-    killer: test(TESTS, "campaigns as soon as it wakes if it was the leader, at first without pre-votes"),
+    killer: test(
+      TESTS,
+      "campaigns as soon as it wakes if it was the leader, skipping the pre-vote the first time",
+    ),
   },
 ];

@@ -34,7 +34,7 @@ export const reads: readonly Mutation[] = [
     before: "    this.#waiting.push(id);\n",
     after:
       "    if (this.#open === undefined) this.#waiting.push(id);\n    else this.#open = { ...this.#open, ids: [...this.#open.ids, id] };\n",
-    killer: test(READS, "waits for the next round if one is open, and shares it with all that wait"),
+    killer: test(READS, "that arrives during a round waits for the next one, which all waiting reads share"),
   },
   {
     id: "future-rounds",
@@ -66,7 +66,7 @@ export const reads: readonly Mutation[] = [
     after: "this.now = now;",
     killer: test(
       "test/raft/elections.test.ts",
-      "a clock that is set back stands still until it has caught up",
+      "a tick with an earlier time does not move Raft's clock backward",
     ),
   },
   {
@@ -78,7 +78,7 @@ export const reads: readonly Mutation[] = [
     after: "      requester !== undefined &&\n",
     killer: test(
       "test/raft/reads.test.ts",
-      "needs no round if the replica that asks for it makes a majority with the leader, and was in its term",
+      "skips the round if the requester is in the leader's term and forms a quorum with the leader",
     ),
   },
   {
@@ -90,7 +90,7 @@ export const reads: readonly Mutation[] = [
     after: "      this.#tracker.isVoter(requester.replica);\n",
     killer: test(
       "test/raft/reads.test.ts",
-      "needs a round in a group of five, and before the leader's term has a committed entry",
+      "from a follower still needs a round in a group of five, or before the leader commits in its term",
     ),
   },
   {
@@ -101,7 +101,7 @@ export const reads: readonly Mutation[] = [
     after: "      requester?.term",
     killer: test(
       "test/raft/reads.test.ts",
-      "needs a round in a group of five, and before the leader's term has a committed entry",
+      "from a follower still needs a round in a group of five, or before the leader commits in its term",
     ),
   },
 ];

@@ -20,7 +20,10 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/storage/store.ts",
     before: "return term !== before.term || vote !== before.vote || leader !== before.leader;",
     after: "return term !== before.term || (vote === before.vote && leader !== before.leader);",
-    killer: test("test/replica/store.test.ts", "a vote is stored, also in a term that is stored already"),
+    killer: test(
+      "test/replica/store.test.ts",
+      "a vote is persisted even if its term has already been stored",
+    ),
   },
   {
     id: "cancelled-task-returns",
@@ -42,7 +45,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/snapshots.test.ts",
-      "a follower gets the leader's events, also if a checkpoint changes the tables while it downloads the end of a snapshot",
+      "a follower ends up with the leader's records even if a checkpoint interrupts a snapshot's final phase",
     ),
   },
   {
@@ -64,7 +67,7 @@ export const replica: readonly Mutation[] = [
     after: "const dead_at = heard_at + 200 * this.#lease_ms;",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "is suspect after exactly one period and dead after two",
+      "becomes suspect after exactly one lease period, and dead after two",
     ),
   },
   {
@@ -75,7 +78,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "of an unknown worker or an older process is refused",
+      "from an unknown worker or a superseded process is rejected",
     ),
   },
   {
@@ -94,7 +97,7 @@ export const replica: readonly Mutation[] = [
     after: "since === undefined ? end : Math.min(end, since + 100 * this.#lease_ms);",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "that heartbeats do not list for a period is missing, and continues when it is listed again",
+      "expires as missing if heartbeats omit it for a lease period, unless one lists it again in time",
     ),
   },
   {
@@ -105,7 +108,7 @@ export const replica: readonly Mutation[] = [
     after: "return inherited ? now : now;",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "that timed out while there was no leader lasts one more heartbeat interval, so that a finished proof is accepted",
+      "that timed out during an election gets one more heartbeat interval to deliver its proof",
     ),
   },
   {
@@ -116,7 +119,7 @@ export const replica: readonly Mutation[] = [
     after: "is_last && !is_confirmed && false",
     killer: test(
       "test/replica/worker-liveness.test.ts",
-      "of a worker that crashes just before the time limit does not fail the task on its last attempt",
+      "on the last attempt does not fail the task if its worker crashes just before the time limit",
     ),
   },
   {
@@ -127,7 +130,7 @@ export const replica: readonly Mutation[] = [
     after: ") {",
     killer: test(
       "test/replica/proposal-queue.test.ts",
-      "the leader's queue of commands is bounded in bytes, and accepts more once these are sent",
+      "the proposal queue rejects commands above its byte limit, and accepts more as it drains",
     ),
   },
   {
@@ -138,7 +141,7 @@ export const replica: readonly Mutation[] = [
     after: "if (expiresAt > 0) break;",
     killer: test(
       "test/replica/commands.test.ts",
-      "a command whose client has stopped waiting is dropped from the leader's queue, and later ones are not",
+      "the leader drops a queued command whose client has timed out, but keeps the commands behind it",
     ),
   },
   {
@@ -158,10 +161,7 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/events/client-slots.ts",
     before: "if (own.delete(end)) this.#count--;",
     after: "own.delete(end);",
-    killer: test(
-      "test/replica/client-slots.test.ts",
-      "a waiting read that loses its slot responds as after its timeout",
-    ),
+    killer: test("test/replica/client-slots.test.ts", "an evicted long poll returns as if it had timed out"),
   },
   {
     id: "follower-grants-early",
@@ -188,10 +188,7 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/storage/store.ts",
     before: 'if (v < VERSIONS.tables.newest) this.setState("identity", value);',
     after: 'if (v > VERSIONS.tables.newest) this.setState("identity", value);',
-    killer: test(
-      "test/replica/store.test.ts",
-      "is upgraded in place, and older code refuses it from then on",
-    ),
+    killer: test("test/replica/store.test.ts", "is upgraded in place to the newest version"),
   },
   {
     id: "outdated-rows-stay",
@@ -223,7 +220,7 @@ export const replica: readonly Mutation[] = [
     after: '      if (body === "") transfer.changes.set(',
     killer: test(
       "test/replica/snapshot-transfer.test.ts",
-      "copies every record, also if records change before, after and at its current position",
+      "copies every record, even if records change before, at or after its cursor",
     ),
   },
   {
@@ -243,7 +240,7 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/snapshot/snapshot-download.ts",
     before: "if (there !== undefined && here.equals(there)) return undefined;",
     after: "if (there !== undefined) return undefined;",
-    killer: test("test/replica/snapshot-transfer.test.ts", "fails if a record was changed on its way"),
+    killer: test("test/replica/snapshot-transfer.test.ts", "fails if a record is corrupted in transit"),
   },
   {
     id: "broken-stub-kept",
@@ -261,7 +258,7 @@ export const replica: readonly Mutation[] = [
     after: "    this.#options.raft.advance",
     killer: test(
       "test/replica/crashes.system.test.ts",
-      "a leader on a host with a slow disk writes entries after it has sent them, and loses none at any step",
+      "a self-hosted leader with a slow disk sends entries before writing them, and loses none in a crash",
     ),
   },
   {
@@ -272,7 +269,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/leadership.test.ts",
-      "a leader that loses its memory is replaced before any election timeout, because it may fail again",
+      "a leader whose instance restarts is replaced before the election timeout, because it may fail again",
     ),
   },
   {
@@ -281,10 +278,7 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/membership/leader-check.ts",
     before: "(await this.#leads(leader)) === false && (await this.#leads(leader)) === false",
     after: "(await this.#leads(leader)) !== true",
-    killer: test(
-      "test/replica/leadership.test.ts",
-      "a leader that is cut off for 200 ms stays: lost calls do not mean that it is gone",
-    ),
+    killer: test("test/replica/leadership.test.ts", "that isolates the leader for 200 ms causes no election"),
   },
   {
     id: "taken-as-arrived",
@@ -294,7 +288,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/arrival-order.test.ts",
-      "lost requests hold up the others once, not once for each gap, and then all are taken in order",
+      "several lost requests cost one timeout in total, after which the rest are processed in order",
     ),
   },
   {
@@ -306,7 +300,7 @@ export const replica: readonly Mutation[] = [
     after: 'new Set(["pre-vote-request"])',
     killer: test(
       "test/replica/differing-states.test.ts",
-      "does not lead again after a restart if it was the leader",
+      "is not reelected after a restart, even if it was the last leader",
     ),
   },
   {
@@ -317,7 +311,7 @@ export const replica: readonly Mutation[] = [
     after: 'if (command.type === "complete-lease" && command.next?.max === 0)',
     killer: test(
       "test/replica/leader.test.ts",
-      "stays active while it gets each new task with the proof of the last one",
+      "stays active as long as each completion also fetches its next task",
     ),
   },
   {
@@ -328,7 +322,7 @@ export const replica: readonly Mutation[] = [
     after: "cluster awake.",
     killer: test(
       "test/replica/production.test.ts",
-      "a group becomes idle although a follower has stopped in the middle of a snapshot",
+      "a cluster becomes idle even if a follower stopped in the middle of a snapshot download",
     ),
   },
   {
@@ -339,7 +333,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/erasure.test.ts",
-      "rows of an interrupted download go with the next purge, but not with a restart",
+      "rows left by an interrupted snapshot download survive a restart, but not a purge",
     ),
   },
   {
@@ -350,7 +344,7 @@ export const replica: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/production.test.ts",
-      "keeps its leader when all writes become slow at once, and fails over as fast as before afterwards",
+      "keeps its leader when all disks suddenly slow down, and fails over quickly again once they recover",
     ),
   },
   {
@@ -359,6 +353,6 @@ export const replica: readonly Mutation[] = [
     file: "src/replica/peers/transport.ts",
     before: "this.#depth.allows(path) ? call() : this.#depth.hold(path, signal, call)",
     after: "call()",
-    killer: test("test/replica/production.test.ts", "while replicas campaign without success"),
+    killer: test("test/replica/production.test.ts", "during repeated failed elections"),
   },
 ];

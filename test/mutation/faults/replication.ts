@@ -30,7 +30,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "state.commitTo(Math.min(commit, through));",
     after: "state.commitTo(Math.min(commit, state.log.last.index));",
-    killer: test(TESTS, "trap 07: commits only entries that the accepted append has compared"),
+    killer: test(TESTS, "trap 07: commits only entries that an append has shown to match the leader's log"),
   },
   {
     id: "acknowledges-uncompared",
@@ -39,7 +39,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: 'outcome: { type: "matched", through } });',
     after: 'outcome: { type: "matched", through: state.log.last.index } });',
-    killer: test(TESTS, "trap 08: acknowledges only entries that were compared"),
+    killer: test(TESTS, "trap 08: acknowledges only entries that an append has shown to match"),
   },
   {
     id: "heartbeat-full-commit",
@@ -48,10 +48,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "const commit = Math.min(log.commit, peer.matched);",
     after: "const commit = log.commit;",
-    killer: test(
-      TESTS,
-      "trap 09: sends no follower a commit index beyond the entries that it is known to have",
-    ),
+    killer: test(TESTS, "trap 09: caps the commit index in a heartbeat at the follower's match index"),
   },
   {
     id: "heartbeat-commits-log",
@@ -69,7 +66,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: "    if (through < this.matched) return;\n",
     after: "",
-    killer: test(TESTS, "trap 34: is not disturbed by repeated and reordered responses"),
+    killer: test(TESTS, "trap 34: is unaffected by duplicate and reordered responses"),
   },
   {
     id: "progress-too-far",
@@ -78,7 +75,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "} else if (outcome.through <= log.last.index) {",
     after: "} else {",
-    killer: test(TESTS, "trap 34: is not disturbed by repeated and reordered responses"),
+    killer: test(TESTS, "trap 34: is unaffected by duplicate and reordered responses"),
   },
   {
     id: "late-conflict",
@@ -87,7 +84,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: "    if (!expected || at <= this.matched) return;\n",
     after: "",
-    killer: test(TESTS, "trap 34: is not disturbed by repeated and reordered responses"),
+    killer: test(TESTS, "trap 34: is unaffected by duplicate and reordered responses"),
   },
   {
     id: "responses-of-any-term",
@@ -96,7 +93,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: 'if (state.role.type !== "leader" || message.term !== state.term) return;',
     after: 'if (state.role.type !== "leader") return;',
-    killer: test(TESTS, "trap 35: is not changed by responses of an earlier term"),
+    killer: test(TESTS, "trap 35: is unaffected by responses from an earlier term"),
   },
   {
     id: "stuck-window",
@@ -105,10 +102,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: '    this.#mayHaveLost = this.#type === "replicate";\n',
     after: "",
-    killer: test(
-      TESTS,
-      "trap 39: continues with a heartbeat response if all appends of a full window were lost",
-    ),
+    killer: test(TESTS, "trap 39: resumes on a heartbeat response if a full window of appends was lost"),
   },
   {
     id: "stuck-probe",
@@ -117,7 +111,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: "    this.#probedAt = undefined;\n    this.#mayHaveLost = this.#type",
     after: "    this.#mayHaveLost = this.#type",
-    killer: test(TESTS, "trap 39: repeats a lost probe once per heartbeat response, not in a loop"),
+    killer: test(TESTS, "trap 39: retries a lost probe at most once per heartbeat"),
   },
   {
     id: "one-entry-per-round-trip",
@@ -145,7 +139,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: '    if (!leadership.hasRoomFor(bytes)) return refused({ type: "overloaded" });\n',
     after: "",
-    killer: test(TESTS, "trap 41: refuses proposals beyond the limit for uncommitted bytes"),
+    killer: test(TESTS, "trap 41: rejects proposals that would exceed the uncommittedBytes limit"),
   },
   {
     id: "proposals-without-quorum",
@@ -156,7 +150,7 @@ export const replication: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/raft/elections.test.ts",
-      "without checkQuorum such a leader stays, but refuses proposals",
+      "without checkQuorum, a leader that lost its quorum keeps its role but rejects requests",
     ),
   },
   {
@@ -167,7 +161,7 @@ export const replication: readonly Mutation[] = [
     before:
       '      if (witness !== undefined && witness.term !== this.termAt(this.#commit)) return { type: "impossible" };\n      agreed = this.#commit;\n',
     after: "",
-    killer: test(TESTS, "ignores requests that contradict committed entries or cannot be part of a log"),
+    killer: test(TESTS, "ignores appends that contradict committed entries or are malformed"),
   },
   {
     id: "probes-in-loop",
@@ -176,7 +170,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/progress.ts",
     before: '    if (this.#type === "replicate") this.#probeFrom(this.matched + 1);\n',
     after: "    this.#probeFrom(this.matched + 1);\n",
-    killer: test(TESTS, "becomes a probe when a message could not be delivered, once and not in a loop"),
+    killer: test(TESTS, "falls back to a single probe when the follower is reported unreachable"),
   },
   {
     id: "window-not-reset",
@@ -205,7 +199,7 @@ export const replication: readonly Mutation[] = [
     file: "src/raft/leader.ts",
     before: "    if (!this.#tracker.isQuorum((voter) => responsive.has(voter))) return false;\n",
     after: "",
-    killer: test(TESTS, "gets them at once when another follower is late"),
+    killer: test(TESTS, "receives new entries immediately when another follower is slow to respond"),
   },
   {
     id: "read-lags",
@@ -214,6 +208,9 @@ export const replication: readonly Mutation[] = [
     before:
       "    if (id === this.successor || peer.hasWaitingReads || this.#needsHeartbeat(id, peer, now)) return false;\n",
     after: "",
-    killer: test(TESTS, "gets them at once when a read waits for it, or when it is to lead"),
+    killer: test(
+      TESTS,
+      "receives new entries immediately when a read needs it, or when leadership is being transferred to it",
+    ),
   },
 ];

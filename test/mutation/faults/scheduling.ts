@@ -125,7 +125,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/replica/fault-wait.test.ts",
-      "from rules 13 on, the leader writes the configured wait into the log",
+      "since state machine version 13, the leader logs fault_wait_ms without extending it",
     ),
   },
   {

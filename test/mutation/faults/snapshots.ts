@@ -11,7 +11,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/node.ts",
     before: "const configuration = configurations.at(at);",
     after: "const configuration = configurations.current;",
-    killer: test(TESTS, "trap 28: has the configuration in force at its last entry, not the current one"),
+    killer: test(TESTS, "trap 28: records the configuration as of its last entry, not the current one"),
   },
   {
     id: "unknown-deleted-term",
@@ -22,7 +22,7 @@ export const snapshots: readonly Mutation[] = [
     after: "if (index > 0 && index < this.#stored.firstIndex) return undefined;",
     killer: test(
       "test/raft/replication.test.ts",
-      "trap 29: continues with appends if a follower's log ends where its own was cut",
+      "trap 29: sends appends instead of a snapshot if a follower's log ends exactly at the compaction point",
     ),
   },
   {
@@ -34,7 +34,7 @@ export const snapshots: readonly Mutation[] = [
     after: "if (index <= start.index) return undefined;",
     killer: test(
       "test/raft/snapshots.test.ts",
-      "trap 29: continues with appends after a snapshot that it installed itself, before that is durable",
+      "trap 29: accepts appends after an installed snapshot that is not durable yet",
     ),
   },
   {
@@ -46,7 +46,7 @@ export const snapshots: readonly Mutation[] = [
     after: "    if (this.#snapshot !== undefined) {\n",
     killer: test(
       TESTS,
-      "trap 29: forgets the end of an installed snapshot when later entries are deleted too",
+      "trap 29: stops appending from an installed snapshot's index once the log is compacted past it",
     ),
   },
   {
@@ -77,7 +77,7 @@ export const snapshots: readonly Mutation[] = [
     after: "    state.installSnapshot(snapshot);\n",
     killer: test(
       TESTS,
-      "trap 31: keeps a log that matches the last entry of a snapshot: only the commit index moves",
+      "trap 31: only advances its commit index if its log already contains a snapshot's last entry",
     ),
   },
   {
@@ -87,7 +87,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: 'const outcome = { type: "matched", through: log.commit } as const;',
     after: 'const outcome = { type: "matched", through: last.index } as const;',
-    killer: test(TESTS, "trap 31: answers a snapshot that ends before its commit index with that index"),
+    killer: test(TESTS, "trap 31: responds to an outdated snapshot with its own commit index"),
   },
   {
     id: "no-probe-without-entries",
@@ -98,7 +98,7 @@ export const snapshots: readonly Mutation[] = [
     after: "const due = peer.next <= log.last.index && ",
     killer: test(
       TESTS,
-      "trap 32: finds out that a snapshot was installed although the response was lost, without a new entry",
+      "trap 32: detects an installed snapshot despite a lost response, without needing a new entry",
     ),
   },
   {
@@ -110,7 +110,7 @@ export const snapshots: readonly Mutation[] = [
     after: '    if (this.#type !== "snapshot" || result === "failed") return;\n    this.#probeFrom(result',
     killer: test(
       TESTS,
-      "trap 33: offers a snapshot again after a failed transfer when the follower responds, not in a loop",
+      "trap 33: waits for the next heartbeat response before retrying a failed snapshot transfer",
     ),
   },
   {
@@ -122,7 +122,7 @@ export const snapshots: readonly Mutation[] = [
     after: "this.matched + 1);\n",
     killer: test(
       TESTS,
-      "trap 33: offers a snapshot again after a failed transfer when the follower responds, not in a loop",
+      "trap 33: waits for the next heartbeat response before retrying a failed snapshot transfer",
     ),
   },
   {
@@ -143,7 +143,7 @@ export const snapshots: readonly Mutation[] = [
     after: "} = state;\n  const { round } = offer;\n",
     killer: test(
       TESTS,
-      "acknowledges a snapshot with the newest round of its term, not with that of the offer",
+      "acknowledges a snapshot with the latest round of its own term, not the offer's round",
     ),
   },
   {
@@ -183,7 +183,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "if (term >= state.term && !state.acceptLeader",
     after: "if (term > state.term && !state.acceptLeader",
-    killer: test(TESTS, "treats a snapshot offer like a heartbeat of its leader"),
+    killer: test(TESTS, "treats a snapshot offer like a heartbeat from its leader"),
   },
   {
     id: "committed-replaced",
@@ -192,7 +192,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/follower.ts",
     before: "  if (last.index > log.commit) {\n",
     after: "  if (last.index > 0) {\n",
-    killer: test(TESTS, "trap 31: answers a snapshot that ends before its commit index with that index"),
+    killer: test(TESTS, "trap 31: responds to an outdated snapshot with its own commit index"),
   },
   {
     id: "time-goes-back",
@@ -201,7 +201,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/log.ts",
     before: "    this.#lastTime = time;\n    this.#commit = index;",
     after: "    this.#commit = index;",
-    killer: test(TESTS, "gives no entry an earlier time than that of a snapshot that it received"),
+    killer: test(TESTS, "never timestamps an entry earlier than a snapshot that it received"),
   },
   {
     id: "entries-after-snapshot-lost",
@@ -210,7 +210,7 @@ export const snapshots: readonly Mutation[] = [
     file: "src/raft/log.ts",
     before: "    this.#handedOut = index;\n    this.#last = { term, index };",
     after: "    this.#last = { term, index };",
-    killer: test(TESTS, "writes entries after a snapshot together with it"),
+    killer: test(TESTS, "persists a snapshot and the entries that follow it in the same batch"),
   },
   {
     id: "configurations-remembered",

@@ -244,7 +244,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (false)",
     killer: test(
       "test/replica/large-grants.test.ts",
-      "proofs that arrive together are all accepted, and get further tasks only as memory allows",
+      "concurrent completions are all accepted, but return next tasks only as memory allows",
     ),
   },
 ];

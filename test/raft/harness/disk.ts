@@ -1,6 +1,6 @@
 /**
- * A disk on which writes are visible at once and durable once they are flushed, in order. A crash loses the
- * writes that were not flushed, except for the oldest few.
+ * An in-memory disk. Writes are visible immediately, but become durable only when they are flushed, in order.
+ * A crash discards unflushed writes, though a test can let the oldest ones survive.
  */
 import type {
   Configuration,
@@ -16,9 +16,9 @@ export type TestEntry = Entry<string>;
 
 interface Image {
   hardState: HardState;
-  /** The newest deleted entry, whose term is still known. */
+  /** The index and term of the last entry that compaction removed. */
   cut: { readonly index: number; readonly term: number };
-  /** Entry `cut.index + 1` first. */
+  /** The remaining entries, starting at index `cut.index + 1`. */
   entries: TestEntry[];
   snapshot: SnapshotDescriptor | undefined;
 }
@@ -58,14 +58,14 @@ export class Disk implements LogReader<string> {
     }
   }
 
-  /** The oldest `survivors` of the unflushed writes are durable all the same. */
+  /** Simulates a crash by discarding unflushed writes, except for the oldest `survivors` of them. */
   crash(survivors = 0): void {
     this.flush(survivors);
     this.#pending = [];
     this.#visible = copyOf(this.#durable);
   }
 
-  /** Stores an image of the state machine, durably. */
+  /** Stores a snapshot durably. */
   keep(snapshot: SnapshotDescriptor): void {
     for (const image of [this.#visible, this.#durable]) image.snapshot = snapshot;
     this.applied = Math.max(this.applied, snapshot.last.index);
@@ -75,7 +75,7 @@ export class Disk implements LogReader<string> {
     return this.#visible.snapshot;
   }
 
-  /** Deletes the log up to `index`. Adds a snapshot with the initial configuration if there is none. */
+  /** Compacts the log through `index`. If no snapshot covers it, adds one with the initial configuration. */
   cutThrough(index: number): void {
     const last = this.entryAt(index);
     if (last === undefined)

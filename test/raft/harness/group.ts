@@ -1,6 +1,6 @@
 /**
- * A group whose messages arrive at once. The test decides which messages are lost and when time passes. Groups
- * with random faults are in `test/raft/simulation`.
+ * A Raft group with instant message delivery. The test decides which messages are dropped and when time
+ * passes. For groups with random faults, see `test/raft/simulation`.
  */
 import type { Configuration } from "../../../src/raft/index.ts";
 import { type Overrides, Replica, type TestMessage, TIMING } from "./replica.ts";
@@ -9,7 +9,7 @@ const MOST_MESSAGES = 10_000;
 
 export class Group {
   readonly replicas = new Map<string, Replica>();
-  /** Whether a message is lost. */
+  /** Returns true for the messages that the network should drop. */
   loses: (message: TestMessage) => boolean = () => false;
   readonly sent: TestMessage[] = [];
   now = 0;
@@ -23,7 +23,7 @@ export class Group {
     for (const id of [...voters, ...learners]) this.join(id, configuration);
   }
 
-  /** A new replica with an empty log; it waits to be added unless it is given a configuration. */
+  /** Starts a replica with an empty log. Without a `configuration`, it waits for the leader to add it. */
   join(id: string, configuration?: Configuration): Replica {
     const replica = new Replica(id, { configuration }, { ...this.#overridesOf(id), now: this.now });
     this.replicas.set(id, replica);
@@ -58,7 +58,7 @@ export class Group {
     }
   }
 
-  /** Carries out all batches of all replicas. */
+  /** Processes every replica's pending batches, and delivers the resulting messages. */
   settle(): void {
     for (const replica of this.replicas.values()) this.deliver(replica.pump());
   }
@@ -72,7 +72,7 @@ export class Group {
     }
   }
 
-  /** Loses all messages between `ids` and the other replicas. */
+  /** Partitions `ids` from the other replicas by dropping all messages between them. */
   isolate(...ids: readonly string[]): void {
     this.loses = ({ from, to }) => ids.includes(from) !== ids.includes(to);
   }
@@ -81,7 +81,7 @@ export class Group {
     this.loses = () => false;
   }
 
-  /** `id` campaigns and must win. The others must not have an active leader. */
+  /** Makes `id` campaign, and throws unless it wins. The other replicas must not have an active leader. */
   elect(id: string): Replica {
     const replica = this.get(id);
     replica.raft.campaign();

@@ -17,7 +17,7 @@ import type {
 } from "../../../src/raft/index.ts";
 import type { TestEntry } from "./disk.ts";
 
-/** `[sender, receiver, term]` */
+/** The header fields that every message has: sender, receiver and term. */
 export type Head = readonly [from: string, to: string, term: number];
 
 export function at(term: number, index: number): LogPosition {
@@ -87,7 +87,7 @@ export function timeoutNow([from, to, term]: Head, expected: LogPosition): Timeo
   return { type: "timeout-now", from, to, term, expected };
 }
 
-/** The messages of one type. */
+/** Filters messages by type. */
 export function only<T extends Message<string>["type"]>(
   sent: readonly Message<string>[],
   type: T,

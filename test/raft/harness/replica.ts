@@ -1,6 +1,6 @@
 /**
- * One replica with its disk, controlled by the test. The simplest possible host: each batch is durable before
- * the next one is taken.
+ * A Raft replica and its disk, driven directly by the test. This is the simplest possible host for the Raft
+ * core: it makes each batch durable before taking the next.
  */
 import {
   createRaft,
@@ -55,7 +55,7 @@ export function voters(...ids: readonly string[]) {
   return { type: "stable", voters: ids, learners: [] } as const;
 }
 
-/** A log of commands, one per term given: `log(1, 1, 2)` ends at index 3 in term 2. */
+/** Builds a log with one command for each given term. For example, `log(1, 1, 2)` ends at index 3, term 2. */
 export function log(...terms: readonly number[]): TestEntry[] {
   return terms.map((term, offset) => command(term, offset + 1));
 }
@@ -64,7 +64,7 @@ export function command(term: number, index: number, text = `${term}.${index}`):
   return { type: "command", term, index, time: 0, command: text };
 }
 
-/** All batches. Each must be carried out before the next one is requested. */
+/** Yields the pending batches. The caller must process each one before requesting the next. */
 function* batchesOf(raft: Raft<string>): Generator<Ready<string>> {
   for (let count = 0; ; count += 1) {
     const ready = raft.takeReady();
@@ -103,7 +103,7 @@ export class Replica {
     return status;
   }
 
-  /** Carries out all batches, durably, and returns the messages. */
+  /** Persists and applies all pending batches, and returns their outgoing messages. */
   pump(): TestMessage[] {
     const sent: TestMessage[] = [];
     for (const ready of batchesOf(this.raft)) {
@@ -121,7 +121,7 @@ export class Replica {
     return sent;
   }
 
-  /** Sets the time, and carries out all batches. */
+  /** Sets the time, and processes all pending batches. */
   tick(now: number): TestMessage[] {
     this.now = now;
     this.raft.tick(now);
@@ -152,7 +152,7 @@ export class Replica {
     return this.pump();
   }
 
-  /** Takes an image of the state machine at `at`, and deletes the log up to `cut`. */
+  /** Takes a snapshot at index `at`, and optionally compacts the log through index `cut`. */
   snapshot(at = this.applied, cut?: number): SnapshotDescriptor {
     const snapshot = this.raft.describeSnapshot(at, `${this.id}-${at}`);
     this.disk.keep(snapshot);
@@ -161,7 +161,7 @@ export class Replica {
     return snapshot;
   }
 
-  /** Crashes, and starts again from the disk. */
+  /** Simulates a crash, and restarts the replica from its disk. */
   restart(): void {
     this.disk.crash();
     this.committed.length = 0;
@@ -170,7 +170,10 @@ export class Replica {
     this.raft = createRaft(optionsFor(this.id, this.disk, { ...this.#overrides, now: this.now }));
   }
 
-  /** Wins an election among `a`, `b` and `c` with the vote of `supporter`. Returns its first appends. */
+  /**
+   * Makes this replica the leader of `a`, `b` and `c`, using the vote of `supporter`. Returns its first
+   * append requests.
+   */
   lead(supporter: string): TestMessage[] {
     this.raft.campaign();
     const asked = this.pump();

@@ -1,4 +1,4 @@
-/** Formats events and states of replicas for the output of a scenario. */
+/** Formats replica events and state for scenario output. */
 import type {
   Configuration,
   Entry,
@@ -76,7 +76,10 @@ interface Durable {
   readonly lastIndex: number;
 }
 
-/** The effects of one event: changes of the status, then all batches in the order that {@link Ready} requires. */
+/**
+ * Describes the effects of one event: first the status changes, then each batch in the order that {@link
+ * Ready} requires.
+ */
 export function effectsOf(
   { status: before, disk }: { readonly status: Status; readonly disk: Durable },
   after: Status,
@@ -125,7 +128,9 @@ function sending(verb: string, messages: readonly Message<string>[]): readonly s
   return Array.from(receivers, ([type, to]) => `${verb} ${type} to ${to.join(" ")}`);
 }
 
-/** Role, term, vote, commit index, and the log as a row of terms, as the paper draws it. */
+/**
+ * Formats a replica's role, term, vote and commit index, and its log as a row of terms, as in the Raft paper.
+ */
 export function stateLine({ id, status, disk }: Replica, down: boolean): string {
   const { role, term, vote, commit } = status;
   const cut =

@@ -1,6 +1,6 @@
 /**
- * Runs a scenario: a text of comments (`#`), commands (`>`) and, below each command, its output. {@link run}
- * returns the text with the current output. The commands are described in test/raft/README.md.
+ * Runs a scenario script, which consists of comments (`#`) and commands (`>`), each followed by its output.
+ * {@link run} returns the script with regenerated output. test/raft/README.md describes the commands.
  */
 import type { MembershipChange, Outcome, Raft, StableConfiguration } from "../../../src/raft/index.ts";
 import type { DiskStart } from "../harness/disk.ts";
@@ -8,7 +8,7 @@ import { LIMITS, log, type Overrides, TIMING } from "../harness/replica.ts";
 import { membersLine, progressLine, stateLine } from "./format.ts";
 import { type Link, ScriptedGroup } from "./scripted-group.ts";
 
-/** Time between two deliveries of the command `run`. */
+/** How far the `run` command advances the clock between message deliveries. */
 const RUN_STEP_MS = 25;
 
 export function run(text: string, name: string): string {
@@ -108,7 +108,10 @@ class ScriptRunner {
     return this.#group.event(id, input).map((effect) => `${id} ${effect}`);
   }
 
-  /** `start a b log 1 1 2 term 3 vote c commit 2`; `start d waiting` for a replica without a configuration. */
+  /**
+   * Starts replicas with the given state, as in `start a b log 1 1 2 term 3 vote c commit 2`. Use `start d
+   * waiting` for a replica without a configuration.
+   */
   #start(words: readonly string[]): readonly string[] {
     const sections = sectionsOf(words, ["log", "term", "vote", "commit", "waiting"]);
     const names = sections.get("") ?? [];
@@ -124,7 +127,7 @@ class ScriptRunner {
     return [];
   }
 
-  /** An election without output. */
+  /** Runs an election, and prints only the result. */
   #elect(id: string): readonly string[] {
     this.perform(["campaign", id]);
     this.#group.settle();
@@ -153,14 +156,14 @@ class ScriptRunner {
     });
   }
 
-  /** Time advances in one step for the named replicas, or for all. */
+  /** Advances the time in a single step for the listed replicas, or for all of them if none are listed. */
   #pass([duration, ...names]: readonly string[]): readonly string[] {
     const group = this.#group;
     group.now += Number(duration);
     return (names.length > 0 ? names : group.running).flatMap((id) => this.#ask(id, () => undefined));
   }
 
-  /** Time advances in small steps, and all messages arrive. */
+  /** Advances the time in small steps, delivering all messages after each one. */
   #run(duration: number): readonly string[] {
     const group = this.#group;
     const lines: string[] = [];
@@ -182,7 +185,7 @@ function one([word, ...others]: readonly string[]): string {
   return word;
 }
 
-/** `a b c (d)` for three voters and a learner. */
+/** Parses a member list. For example, `a b c (d)` means three voters and one learner. */
 function membersIn(words: readonly string[]): StableConfiguration {
   const learners = words.filter((word) => word.startsWith("("));
   const voters = words.filter((word) => !word.startsWith("("));
@@ -204,7 +207,7 @@ function optionIn([name, value]: readonly string[]): Overrides {
   }
 }
 
-/** `promote d remove a`. */
+/** Parses membership changes, such as `promote d remove a`. */
 function changesIn(words: readonly string[]): readonly MembershipChange[] {
   const changes: MembershipChange[] = [];
   for (let place = 0; place < words.length; place += 2) {
@@ -217,7 +220,10 @@ function changesIn(words: readonly string[]): readonly MembershipChange[] {
   return changes;
 }
 
-/** `a>b`; `a>` for all links from a; `>b` for all to b; `a<>b` for both directions; `a` for all of a; nothing for all links. */
+/**
+ * Parses link patterns: `a>b` (from a to b), `a>` (from a), `>b` (to b), `a<>b` (both directions) and `a` (to
+ * or from a). An empty list selects all links.
+ */
 function linksIn(words: readonly string[]): readonly Link[] {
   if (words.length === 0) return [{ from: undefined, to: undefined }];
   return words.flatMap((word): readonly Link[] => {
@@ -236,7 +242,7 @@ function linksIn(words: readonly string[]): readonly Link[] {
   });
 }
 
-/** The words after each keyword; those before the first keyword are at `""`. */
+/** Groups words by the keyword that precedes them. Words before the first keyword go under the key `""`. */
 function sectionsOf(
   words: readonly string[],
   keywords: readonly string[],

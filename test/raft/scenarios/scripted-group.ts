@@ -1,6 +1,6 @@
 /**
- * The group of a scenario: one clock, and a network in which each message stays in flight until the script
- * delivers it. Every write is durable before the next event.
+ * The Raft group that a scenario script controls. The replicas share one clock, and each message stays in
+ * flight until the script delivers it. Every write is durable before the next event.
  */
 import type { Configuration, Outcome, Raft } from "../../../src/raft/index.ts";
 import { describe } from "../simulation/transcript.ts";
@@ -8,14 +8,16 @@ import type { DiskStart } from "../harness/disk.ts";
 import { type Overrides, Replica, type TestMessage } from "../harness/replica.ts";
 import { effectsOf, formatOutcome } from "./format.ts";
 
-/** An `undefined` end stands for all replicas. */
+/** A one-way network link. An `undefined` endpoint matches any replica. */
 export interface Link {
   readonly from: string | undefined;
   readonly to: string | undefined;
 }
 
 const MOST_MESSAGES = 1_000;
-/** Part of the range of election timeouts by which each replica waits longer than the one before. */
+/**
+ * Staggers election timeouts: each replica waits longer than the previous one by this fraction of the range.
+ */
 const TIMEOUT_STEP = 1 / 8;
 
 export class ScriptedGroup {
@@ -26,7 +28,7 @@ export class ScriptedGroup {
   #overrides: Overrides = {};
   #inFlight: TestMessage[] = [];
   #lossy: readonly Link[] = [];
-  /** Messages that arrive only with {@link deliverLate}. */
+  /** Delayed messages, which are held until {@link deliverLate} is called. */
   #late: readonly TestMessage[] = [];
   delivered = 0;
   lost = 0;
@@ -35,7 +37,7 @@ export class ScriptedGroup {
     this.#configuration = configuration;
   }
 
-  /** Options for replicas that start later. */
+  /** Sets options for the replicas that are started after this call. */
   configure(overrides: Overrides): void {
     this.#overrides = { ...this.#overrides, ...overrides };
   }
@@ -70,7 +72,7 @@ export class ScriptedGroup {
     return this.#down.has(id);
   }
 
-  /** A replica that must be running. */
+  /** Returns a replica. Throws if it doesn't exist or is down. */
   get(id: string): Replica {
     const replica = this.replicas.get(id);
     if (replica === undefined) throw new Error(`there is no replica ${id}`);
@@ -82,7 +84,7 @@ export class ScriptedGroup {
     return [...this.replicas.keys()].filter((id) => !this.#down.has(id));
   }
 
-  /** One event at `id`. Returns its effects as text. */
+  /** Runs one event on replica `id`, and returns a description of its effects. */
   event(id: string, input: (raft: Raft<string>) => Outcome | undefined = () => undefined): readonly string[] {
     const replica = this.get(id);
     const before = { status: replica.status, disk: replica.disk.durable };
@@ -95,7 +97,7 @@ export class ScriptedGroup {
     return [...said, ...effectsOf(before, replica.status, replica.batches.slice(batches))];
   }
 
-  /** Loses the messages in flight on `link`. */
+  /** Drops the messages in flight on `link`. */
   drop(link: Link): readonly string[] {
     const dropped = this.#inFlight.filter((message) => travels(message, link));
     this.#inFlight = this.#inFlight.filter((message) => !travels(message, link));
@@ -120,7 +122,7 @@ export class ScriptedGroup {
     }
   }
 
-  /** Holds the messages in flight on `link` back. */
+  /** Holds back the messages in flight on `link`. */
   delay(link: Link): readonly string[] {
     const delayed = this.#inFlight.filter((message) => travels(message, link));
     this.#inFlight = this.#inFlight.filter((message) => !delayed.includes(message));
@@ -140,7 +142,7 @@ export class ScriptedGroup {
     this.#lossy = [...this.#lossy, ...links];
   }
 
-  /** No link loses messages any more. */
+  /** Restores all links. */
   heal(): void {
     this.#lossy = [];
   }

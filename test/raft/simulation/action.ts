@@ -1,4 +1,4 @@
-/** Actions on a group, drawn by weight: requests, faults and work of operators. */
+/** Defines the simulation's actions (client requests, faults and operator tasks), and picks one by weight. */
 import type { Clients } from "./clients.ts";
 import type { Environment } from "./environment.ts";
 import type { Host } from "./host.ts";
@@ -14,7 +14,7 @@ export interface ActionContext {
   readonly clients: Clients;
   readonly operators: Operators;
   setFaultRates(faultRates: FaultRates): void;
-  /** Until then, each new leader is partitioned or crashes soon after its election. */
+  /** Until this time, each new leader is partitioned or crashed soon after its election. */
   shortTermsUntil: number;
 }
 

@@ -13,12 +13,12 @@ import type { Knobs, Scenario } from "./scenario.ts";
 export interface ScheduledAction {
   readonly number: number;
   readonly name: string;
-  /** Milliseconds after the previous action. */
+  /** The delay after the previous action, in milliseconds. */
   readonly pause: number;
   readonly perform: (context: ActionContext) => void;
 }
 
-/** The actions of a scenario in order; endless unless `only` is given. */
+/** Yields a scenario's actions in order. The sequence is infinite unless `only` is set. */
 export function* actionsOf({ seed, only, without }: Scenario, knobs: Knobs): Generator<ScheduledAction> {
   const last = only === undefined ? Number.POSITIVE_INFINITY : Math.max(...only);
   let skipped = 0;
@@ -50,7 +50,10 @@ export function* actionsOf({ seed, only, without }: Scenario, knobs: Knobs): Gen
   }
 }
 
-/** A leader if `aim` is less than `share`, otherwise any replica. */
+/**
+ * Picks an action's target: a leader with probability `share`, and otherwise any replica. `aim` and `which`
+ * are random numbers between 0 and 1.
+ */
 function targetOf(hosts: readonly Host[], share: number, aim: number, which: number): Host {
   const leaders = hosts.filter(({ leads }) => leads);
   const from = aim < share && leaders.length > 0 ? leaders : hosts;

@@ -17,7 +17,7 @@ export class Bounds {
     this.#knobs = knobs;
   }
 
-  /** A batch was taken. */
+  /** Checks the number of messages and committed bytes in a batch. */
   batch(host: Host, { sendNow, sendAfterPersist, committed }: Ready<Command>): void {
     const most = Math.max(sendNow.length, sendAfterPersist.length);
     if (most > MOST_MESSAGES) {

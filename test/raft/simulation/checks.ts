@@ -32,7 +32,7 @@ export class Checks {
     return this.#history.entries;
   }
 
-  /** A batch was taken. */
+  /** Called when a host takes a batch from Raft. */
   batch(host: Host, ready: Ready<Command>): void {
     this.#bounds.batch(host, ready);
   }
@@ -45,7 +45,7 @@ export class Checks {
     if (entries.length > 0) this.rules.writing(host, raft.status, entries);
   }
 
-  /** The replica has restarted. */
+  /** Called after a replica restarts. */
   restarted(host: Host): void {
     this.#logs.restarted(host);
     this.rules.restarted(host);
@@ -58,12 +58,15 @@ export class Checks {
     throw new Violation("every entry is applied once and in order", detail, [host.id]);
   }
 
-  /** The replica has applied the committed entries of a batch, and may answer clients. */
+  /** Called when a replica has applied a batch's committed entries and may respond to clients. */
   delivered(host: Host, ready: Ready<Command>): void {
     this.#history.delivered(host, ready);
   }
 
-  /** A message is sent. `exact`: the disk is in the state in which the message was composed. */
+  /**
+   * Checks an outgoing message. `exact` is true if the disk is still in the state that the message was based
+   * on.
+   */
   sending(host: Host, message: Message<Command>, exact: boolean): void {
     switch (message.type) {
       case "vote-response":
@@ -85,7 +88,7 @@ export class Checks {
     checkDurable(host, message, exact);
   }
 
-  /** A client has received the position of its command. */
+  /** Records the log position that `propose` returned for a client's command. */
   appended(position: LogPosition, operation: number): void {
     this.#history.appended(position, operation);
   }
@@ -94,7 +97,7 @@ export class Checks {
     return this.#history.decidedAt(operation);
   }
 
-  /** A number that orders all events that clients see. */
+  /** Returns the next logical timestamp. These put all client-visible events in a total order. */
   nextInstant(): number {
     return this.#history.nextInstant();
   }
@@ -103,7 +106,7 @@ export class Checks {
     this.#bounds.observed(host, status);
   }
 
-  /** The status of a replica, once the writes before it are durable. */
+  /** Checks a replica's status. Called once the writes that led to the status are durable. */
   observed(host: Host, status: Status): void {
     if (status.role === "leader") this.#history.leads(host, status.term);
     this.rules.observed(host, status);

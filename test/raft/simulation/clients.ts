@@ -1,6 +1,6 @@
 /**
- * Clients: they write, compare-and-set and read registers at any replica, follow the leader named in a refusal,
- * repeat operations without an answer, and record when each operation began and ended.
+ * Simulated clients that write, compare-and-set and read registers at any replica. They follow leader hints,
+ * retry operations that get no response, and record when each operation started and finished.
  */
 import type { Outcome, Refusal, Requester } from "../../../src/raft/index.ts";
 import type { Environment } from "./environment.ts";
@@ -16,13 +16,15 @@ interface Pending {
   readonly key: number;
   readonly expected?: number;
   readonly called: number;
-  /** For the decisions of its client. */
+  /** The random source for this operation's retries and delays. */
   readonly random: Random;
   answered?: number;
   result?: number | boolean;
 }
 
-/** Few enough for the linearizability checker, even if all of them are concurrent. */
+/**
+ * Kept small so that the linearizability check is feasible even if all of a key's operations are concurrent.
+ */
 const OPERATIONS_PER_KEY = 10;
 const MOST_HOPS = 3;
 const TIMEOUT_MS = 150;
@@ -32,11 +34,11 @@ export class Clients {
   readonly #environment: Environment;
   readonly #hosts: readonly Host[];
   readonly #operations: Pending[] = [];
-  /** Number of operations on each key. A key that has enough is replaced by a new one. */
+  /** The active keys and their operation counts. A key is replaced when it reaches OPERATIONS_PER_KEY. */
   readonly #keys: { key: number; used: number }[] = [1, 2, 3, 4].map((key) => ({ key, used: 0 }));
   #lastKey = 4;
   #reads = 0;
-  /** Ids of finished reads, to be used again. */
+  /** IDs of finished reads, which later reads reuse. */
   readonly #freeNames: string[] = [];
   answered = 0;
 
@@ -46,8 +48,8 @@ export class Clients {
   }
 
   /**
-   * Input for the linearizability checker. An operation without an answer counts as answered when it was
-   * committed, because later operations must see it.
+   * The history for the linearizability checker. An operation that committed without a response counts as
+   * finished at the time of its commit, because later operations must see it.
    */
   get operations(): readonly Operation[] {
     const { checks } = this.#environment;
@@ -63,7 +65,7 @@ export class Clients {
     this.#propose(host, pending, 0);
   }
 
-  /** Several writes in one proposal. */
+  /** Submits `count` writes in a single proposal. */
   burst(host: Host, random: Random, count: number): void {
     const pending = Array.from({ length: count }, () => this.#begin("write", host, random));
     host.event((raft) => {
@@ -117,7 +119,7 @@ export class Clients {
     });
   }
 
-  /** Returns the leader that a refusal names. */
+  /** Records a request's outcome. If it was rejected with a leader hint, returns the host to try next. */
   #judge(outcome: Outcome, host: Host, pending: Pending | undefined, hops: number): Host | undefined {
     if (outcome.type === "appended" && pending !== undefined) {
       this.#environment.checks.appended(outcome.position, pending.operation);
@@ -140,7 +142,11 @@ export class Clients {
     });
   }
 
-  /** @param requester the follower that was asked first, and asks the leader */
+  /**
+   * Sends a read to `host`, following leader hints and retrying after a timeout.
+   *
+   * @param follower Set if a follower received the read first and is forwarding it to the leader.
+   */
   #ask(
     host: Host,
     pending: Pending,
@@ -154,7 +160,8 @@ export class Clients {
       const reused = this.#freeNames.pop();
       const id = reused ?? `read-${this.#reads++}`;
       const { length } = this.#environment.checks.history;
-      // A follower's term counts from when it was asked.
+      // A forwarded read starts when the follower receives it, so use the term and commit count from that
+      // moment.
       const { floor, requester } = follower ?? { floor: length };
       const outcome = raft.readIndex(id, requester);
       host.note(43, () => `${host.id} is asked for ${id}: ${outcome.type}`);
@@ -193,7 +200,7 @@ export class Clients {
     });
   }
 
-  /** A running replica, if there is one. */
+  /** Picks a random running replica, or the first replica if all are down. */
   #anyReplica(random: Random): Host {
     const running = this.#hosts.filter(({ raft }) => raft !== undefined);
     const place = random.between(0, Math.max(running.length - 1, 0));
@@ -203,7 +210,7 @@ export class Clients {
   }
 }
 
-/** The leader that a refusal names. */
+/** Returns the leader hint in a rejection, if there is one. */
 export function leaderNamed(refusal: Refusal): string | undefined {
   if (refusal.type === "not-leader") return refusal.leader;
   return refusal.type === "transferring" ? refusal.successor : undefined;

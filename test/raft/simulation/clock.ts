@@ -1,11 +1,11 @@
-/** The clock of one process, with its own offset and pace, and a timer. */
+/** A simulated process's clock, with its own offset and drift, and a single timer. */
 import type { Environment } from "./environment.ts";
 
 export class LocalClock {
   readonly #environment: Environment;
   readonly #pace: number;
   #offset: number;
-  /** In true time. */
+  /** When the timer fires, in the simulation's global time. */
   #ringsAt = Number.POSITIVE_INFINITY;
 
   constructor(environment: Environment, name: string) {
@@ -30,7 +30,7 @@ export class LocalClock {
   arm(due: number, ring: () => void): void {
     const { schedule, knobs } = this.#environment;
     const shown = knobs.wholeMilliseconds ? Math.ceil(due) : due;
-    // A little later, because the division may lose the last bit.
+    // Add a tiny margin, so that rounding in the division can't make the timer fire early.
     const at = Math.max((shown - this.#offset) / this.#pace + 1e-6, schedule.now);
     if (this.#ringsAt <= at) return;
     this.#ringsAt = at;

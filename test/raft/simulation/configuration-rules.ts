@@ -20,12 +20,12 @@ export class ConfigurationRules {
   readonly #placed = new Map<string, Placed[]>();
   /** The initial configuration and all committed ones. */
   readonly #committed: Placed[] = [];
-  /** Lost disks. They still count for the entries that they have acknowledged. */
+  /** Disks that have been lost. They still count toward quorum for the entries that they acknowledged. */
   readonly #buried = new Map<string, Disk>();
   changes = 0;
   joint = 0;
 
-  /** `effectsOnly`: does not check when a leader changes the membership. */
+  /** With `effectsOnly`, skips the checks on when a leader may change the membership. */
   constructor(decided: () => readonly SimEntry[], effectsOnly: boolean) {
     this.#decided = decided;
     this.#effectsOnly = effectsOnly;
@@ -139,8 +139,8 @@ export class ConfigurationRules {
   }
 
   /**
-   * An entry is committed. A quorum must have it, of the configuration in force at the entry or of a later one
-   * that some replica already has.
+   * Checks that a newly committed entry is stored on a quorum. That may be a quorum of the configuration in
+   * effect at the entry, or of a later one that some replica already has.
    */
   deciding(host: Host, hosts: readonly Host[], entry: SimEntry): void {
     if (entry.type === "configuration") {
@@ -197,7 +197,9 @@ export function isVoter(configuration: Configuration, id: string): boolean {
   return membershipsOf(configuration).some(({ voters }) => voters.includes(id));
 }
 
-/** Independent of the core's implementation, so that it finds mistakes there. */
+/**
+ * Checks for a quorum without using the core's implementation, so that the simulation can catch bugs in it.
+ */
 export function isQuorum(configuration: Configuration, agrees: (id: string) => boolean): boolean {
   return membershipsOf(configuration).every(({ voters }) => 2 * voters.filter(agrees).length > voters.length);
 }

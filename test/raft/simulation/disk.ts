@@ -1,6 +1,6 @@
 /**
- * A disk on which writes are atomic, visible at once, and durable once they are flushed, in order. A crash loses
- * the writes that were not flushed, except for the oldest few.
+ * A simulated disk. Writes are atomic and visible immediately, but become durable only when they are flushed,
+ * in order. A crash discards unflushed writes, though the oldest ones may survive.
  */
 import type {
   Configuration,
@@ -29,18 +29,18 @@ export interface Write {
 
 interface Plate {
   hardState: HardState;
-  /** Entry `base.index + 1` first. */
+  /** The remaining entries, starting at index `base.index + 1`. */
   entries: SimEntry[];
   base: { readonly index: number; readonly term: number };
   image: Image | undefined;
   machine: Machine;
 }
 
-/** Images received from other replicas that are kept at the same time. */
+/** The maximum number of snapshots received from other replicas that the disk retains. */
 const MOST_RECEIVED = 3;
 
 export class Disk implements LogReader<Command> {
-  /** The initial configuration; `undefined` for a replica that is to be added. */
+  /** The initial configuration, or `undefined` for a replica that joins later. */
   readonly founders: Configuration | undefined;
   readonly #visible: Plate;
   #durable: Plate;
@@ -67,7 +67,7 @@ export class Disk implements LogReader<Command> {
     return this.#pending.length;
   }
 
-  /** The oldest `survivors` of the unflushed writes are durable all the same. */
+  /** Simulates a crash by discarding unflushed writes, except for the oldest `survivors` of them. */
   crash(survivors: number): void {
     this.flush(survivors);
     this.#pending = [];
@@ -113,7 +113,7 @@ export class Disk implements LogReader<Command> {
     return this.#visible.hardState;
   }
 
-  /** The state that a crash now would certainly leave. */
+  /** The state that is guaranteed to survive a crash at this moment. */
   get durable(): { readonly hardState: HardState; readonly lastIndex: number } {
     const { hardState, base, entries } = this.#durable;
     return { hardState, lastIndex: base.index + entries.length };

@@ -5,8 +5,10 @@ import type { Command } from "./state-machine.ts";
 import { Violation } from "./violation.ts";
 
 /**
- * Must be called when the message is sent. `exact`: the disk has not changed since the message was composed.
- * Otherwise a later leader may have shortened the log.
+ * Throws unless the state that `message` promises is durable. Call it when the message is sent.
+ *
+ * @param exact Whether the disk is unchanged since the message was created. If not, we skip the check of the
+ *   log's length, because a later leader may have truncated it.
  */
 export function checkDurable(host: Host, message: Message<Command>, exact: boolean): void {
   const { hardState, lastIndex } = host.disk.durable;
@@ -40,7 +42,10 @@ export function checkDurable(host: Host, message: Message<Command>, exact: boole
     return hardState.term > term;
   }
 
-  /** The leader of the term may have replaced entries in the same write. No vote can elect this replica in that term any more. */
+  /**
+   * Whether another replica has won `term`, or the term is over. A new leader may have replaced entries in
+   * the same write, which is harmless because this replica can no longer win that term.
+   */
   function hasLeader(term: number): boolean {
     const { leader } = hardState;
     return isOver(term) || (hardState.term === term && leader !== undefined && leader !== host.id);

@@ -1,9 +1,9 @@
-/** Keys, sizes and comparison of log entries. */
+/** Helpers that identify, measure and compare log entries. */
 import { COMMAND_BYTES, type SimEntry } from "./state-machine.ts";
 
 const TERMS = 1 << 20;
 
-/** A number that identifies a position, ordered by index. */
+/** Encodes a log position as a single number that sorts by index. */
 export function keyOf({ term, index }: { readonly term: number; readonly index: number }): number {
   return index * TERMS + term;
 }

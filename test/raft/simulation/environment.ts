@@ -12,7 +12,7 @@ import type { Transcript } from "./transcript.ts";
 export interface Environment {
   readonly knobs: Knobs;
   readonly schedule: Schedule;
-  /** The seed of all random streams of the environment. */
+  /** The seed from which all of the environment's random streams are derived. */
   readonly randomSeed: number;
   randomFor(name: string): Random;
   readonly checks: Checks;
@@ -20,8 +20,8 @@ export interface Environment {
   readonly figures: Figures;
   readonly faultRates: FaultRates;
   transmit(from: Host, message: Message<Command>, delay: number): void;
-  /** A replica was elected. */
+  /** Called when a replica wins an election. */
   elected(host: Host): void;
-  /** A process without a founding starts to ask the others. */
+  /** Starts peer discovery for a process that hasn't been bootstrapped. */
   discoverPeers(host: Host): void;
 }

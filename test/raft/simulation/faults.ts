@@ -1,4 +1,4 @@
-/** Faults of processes, networks, disks and clocks. */
+/** The process, network, disk and clock faults that the simulation injects. */
 
 import { downtime, type WeightedAction } from "./action.ts";
 import type { Environment } from "./environment.ts";
@@ -6,7 +6,7 @@ import { STALE_LEADER } from "./leader-churn.ts";
 import { DIRECTIONS } from "./network.ts";
 import { CRASH_POINTS } from "./ready-loop.ts";
 
-/** Clocks are set only in runs in which they also drift. */
+/** Whether clocks may jump in this run. They do only if clock drift is enabled too. */
 function mayBeSet({ knobs }: Environment): boolean {
   return knobs.drift > 0;
 }
@@ -38,7 +38,7 @@ export const FAULTS: readonly WeightedAction[] = [
     2,
     "leader reported gone",
     ({ environment, hosts }, host, random) => {
-      // Often that is not true.
+      // Crash only half of the time, so that false reports are tested too.
       if (random.chance(0.5)) host.crash(downtime(random));
       for (const other of hosts) {
         if (other === host || random.chance(0.3)) continue;

@@ -58,7 +58,7 @@ export function addFigures(sum: Figures, more: Readonly<Figures>): void {
   for (const name of NAMES) sum[name] += more[name];
 }
 
-/** One line per figure. */
+/** Formats the counters, one per line. */
 export function printFigures(figures: Readonly<Figures>): string {
   const shown = (value: number) => value.toLocaleString("en", { maximumFractionDigits: 2 });
   return NAMES.map((name) => lineOf(inWords(name), shown(figures[name]))).join("\n");

@@ -1,16 +1,16 @@
 /**
- * Tracks which writes of a process are durable. A patient host starts a flush for each write, and they may end
- * in any order; a write is durable when all earlier ones are too. A gated host has one flush at a time, which
- * includes all writes before it.
+ * Tracks which of a process's writes are durable. An ungated host starts a flush for each write. These can
+ * complete in any order, but a write counts as durable only once all earlier ones do. A gated host (see
+ * ready-loop.ts) runs one flush at a time, which covers all writes issued before it.
  */
 
 import type { Environment } from "./environment.ts";
 import type { Random } from "./random.ts";
 
 export interface FlushReport {
-  /** `count` more writes are durable. */
+  /** Called when `count` more writes have become durable. */
   readonly flush: (count: number) => void;
-  /** Called after {@link flush}, unless the write was durable at once. */
+  /** Called after {@link flush}, unless the write became durable synchronously. */
   readonly ended: () => void;
   readonly failed: () => void;
 }
@@ -18,7 +18,7 @@ export interface FlushReport {
 export class Flushes {
   /** Number of writes since the last start. */
   written = 0;
-  /** Number of durable ones among them. */
+  /** How many of those writes are durable. */
   durable = 0;
   /** Additional milliseconds for each flush. */
   slowness = 0;
@@ -26,7 +26,7 @@ export class Flushes {
   readonly #environment: Environment;
   readonly #random: Random;
   readonly #report: FlushReport;
-  /** Finished flushes that wait for earlier ones. */
+  /** Flushes that completed out of order and are waiting for earlier ones. */
   readonly #ended = new Set<number>();
   #syncing = false;
   #life = 0;
@@ -37,7 +37,7 @@ export class Flushes {
     this.#report = report;
   }
 
-  /** The process has crashed. */
+  /** Resets the state after a crash. */
   forget(): void {
     this.#life += 1;
     this.written = 0;
@@ -47,12 +47,12 @@ export class Flushes {
     this.#syncing = false;
   }
 
-  /** A write was issued. */
+  /** Records a new write, and arranges for it to be flushed. */
   add(): void {
     this.written += 1;
     const { faultRates, knobs } = this.#environment;
     if (faultRates.flush[1] + this.slowness === 0 && !this.failNext) {
-      // Durable at once; the ready loop continues by itself.
+      // Flush synchronously. The ready loop is still running, so it doesn't need the `ended` callback.
       const count = this.written - this.durable;
       this.durable = this.written;
       this.#report.flush(count);

@@ -1,6 +1,6 @@
 /**
- * Bootstrap of the group, with the same network faults and crashes as everything else. The decisions are those
- * of `src/replica/bootstrap.ts`; the messages around them are simulated.
+ * Simulates bootstrapping the group, under the same network faults and crashes as the rest of the run. The
+ * production `bootstrapStep` function makes the decisions, and only the messaging is simulated.
  */
 import { bootstrapStep, type Founding, type Introduction } from "../../../src/replica/bootstrap.ts";
 import { Disk } from "./disk.ts";
@@ -17,7 +17,7 @@ export class Foundings {
   readonly #network: Network;
   readonly #founders: readonly Host[];
   readonly #made: Founding[] = [];
-  /** Processes that are already asking, by id and life. */
+  /** The processes that are already running peer discovery, keyed by ID and crash count. */
   readonly #discovering = new Set<string>();
 
   constructor(environment: Environment, network: Network, founders: readonly Host[]) {
@@ -30,7 +30,7 @@ export class Foundings {
     return this.#made.length;
   }
 
-  /** The founding that a majority of its members has stored; `undefined` if there is none yet. */
+  /** The bootstrap record that a majority of its members have stored, or `undefined` if there is none yet. */
   get founded(): Founding | undefined {
     const established = this.#made.filter(({ founding_id, members }) => {
       const holders = members.filter(({ name, incarnation }) =>
@@ -47,7 +47,7 @@ export class Foundings {
     return established[0];
   }
 
-  /** A process without a founding asks the others, again and again. */
+  /** Makes a blank process poll its peers until it joins the group or learns that it has lost its storage. */
   discoverPeers(host: Host): void {
     const { life } = host;
     if (!host.running || host.stage !== "blank") return;
@@ -69,7 +69,7 @@ export class Foundings {
     });
   }
 
-  /** A question makes a process without a founding ask too, unless it already does. */
+  /** Starts peer discovery on a blank initial member, unless it is already running. */
   discoverPeersOnce(host: Host): void {
     if (
       host.stage === "blank" &&
@@ -119,7 +119,9 @@ export class Foundings {
     }
   }
 
-  /** Stores a founding before the replica uses it. Storing takes no time here. */
+  /**
+   * Stores the bootstrap record, and then starts the replica. The simulation treats this write as instant.
+   */
   #hold(host: Host, founding: Founding): void {
     const voters = founding.members.map(({ name, incarnation }) => `${name}.${incarnation}`);
     host.founding = founding;

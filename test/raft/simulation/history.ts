@@ -12,16 +12,16 @@ import { type Command, digestAfter, type SimEntry } from "./state-machine.ts";
 import { Violation } from "./violation.ts";
 
 export class History {
-  /** Entry `index` at `index - 1`. */
+  /** The committed entries. Log index 1 is at array position 0. */
   readonly entries: SimEntry[] = [];
   /** For each entry, the term of the first replica that knew that it was committed. */
   readonly #committedIn: number[] = [];
   /** Digest of the state machine after each entry. */
   readonly #digests: number[] = [];
   readonly #leaders = new Map<number, string>();
-  /** The operation at each position that a client has received. */
+  /** Maps each log position that `propose` returned to its operation. */
   readonly #appended = new Map<number, number>();
-  /** When each operation was committed, in the order of events that clients see. */
+  /** The logical timestamp at which each operation was committed. */
   readonly #decided = new Map<number, number>();
   #instants = 0;
   readonly #hosts: readonly Host[];
@@ -36,7 +36,7 @@ export class History {
     this.#rules = rules;
   }
 
-  /** The replica has applied the committed entries of a batch, and may answer clients. */
+  /** Called when a replica has applied a batch's committed entries and may respond to clients. */
   delivered(host: Host, { committed, persist }: Ready<Command>): void {
     for (const entry of committed) {
       const decided = this.entries[entry.index - 1];
@@ -101,13 +101,13 @@ export class History {
     return this.#decided.get(operation);
   }
 
-  /** A number that orders all events that clients see. */
+  /** Returns the next logical timestamp. These put all client-visible events in a total order. */
   nextInstant(): number {
     this.#instants += 1;
     return this.#instants;
   }
 
-  /** A client has received the position of its command. */
+  /** Records the log position that `propose` returned for a client's command. */
   appended(position: LogPosition, operation: number): void {
     this.#appended.set(keyOf(position), operation);
   }
@@ -130,8 +130,9 @@ export class History {
   }
 
   /**
-   * A leader must have all entries that were committed before its term. Log matching makes it sufficient to
-   * check the last one. Its own term does not matter: an entry of an old term can be committed later.
+   * Checks leader completeness: a leader must have every entry that was committed before its term. Thanks to
+   * log matching, checking the last such entry is enough. What counts is the term in which the entry was
+   * committed, which can be later than the entry's own term.
    */
   #demandComplete(host: Host, { index, term }: SimEntry, leaderTerm: number): void {
     if (index < host.disk.firstIndex - 1 || host.disk.termAt(index) === term) return;

@@ -1,6 +1,6 @@
 /**
- * One process with its disk and its clock: it starts, passes events to the core, can be paused, crashes, and
- * restarts from its disk.
+ * A simulated process with its own disk and clock. It feeds events to the Raft core, and can be paused,
+ * crashed and restarted from its disk.
  */
 import { createRaft, type Message, type Raft, type Status } from "../../../src/raft/index.ts";
 import type { Founding } from "../../../src/replica/bootstrap.ts";
@@ -13,7 +13,7 @@ import type { Random } from "./random.ts";
 import { type CrashPoint, ReadyLoop } from "./ready-loop.ts";
 import { COMMAND_BYTES, type Command, Machine } from "./state-machine.ts";
 
-/** The figures that count crashes, by {@link CrashPoint}. */
+/** The names of the crash counters, indexed by {@link CrashPoint}. */
 const CRASH_FIGURES = [
   "crashedBeforeSending",
   "crashedBeforeWriting",
@@ -27,9 +27,12 @@ export class Host {
   readonly environment: Environment;
   readonly flushes: Flushes;
   readonly answers = new PendingRequests();
-  /** Counts lost disks. */
+  /** Incremented each time the host loses its disk. */
   incarnation = 0;
-  /** `member`: has a configuration or can be added to the group. `lost`: has lost its disk as a member. */
+  /**
+   * A `blank` host hasn't been bootstrapped. A `member` has a configuration or is ready to be added to the
+   * group. A `lost` host was a member, but has lost its disk.
+   */
   stage: "blank" | "member" | "lost" = "blank";
   founding: Founding | undefined;
   disk = new Disk(undefined);
@@ -38,17 +41,19 @@ export class Host {
   /** The last known status. */
   status: Status | undefined;
   running = false;
-  /** Stopped for ever. */
+  /** Set when the host has been decommissioned, which prevents restarts. */
   retired = false;
   /** Counts crashes, so that events scheduled before one are ignored after it. */
   life = 0;
-  /** Events are handled only after this time. */
+  /** The host defers all events until this time. */
   busyUntil = 0;
-  /** Duration of the next event: its messages are sent late, while the clock does not advance. */
+  /**
+   * How long the next event takes. Its messages are delayed by this much, but the core doesn't see time pass.
+   */
   stall = 0;
   plannedCrash: { readonly point: CrashPoint; readonly downtime: number } | undefined;
   readonly #random: Random;
-  /** For the core. */
+  /** The random source that is passed to the Raft core. */
   readonly #chance: Random;
   readonly #clock: LocalClock;
   readonly #readyLoop: ReadyLoop;
@@ -113,7 +118,10 @@ export class Host {
     this.drive();
   }
 
-  /** Handles `input` as an event: later if the process is busy, never if it crashes before. */
+  /**
+   * Runs `input` as an event. It is deferred while the process is busy, and dropped if the process crashes
+   * first.
+   */
   event(input: (raft: Raft<Command>) => void, life = this.life): void {
     const { raft, environment } = this;
     if (raft === undefined || life !== this.life) return;
@@ -176,7 +184,7 @@ export class Host {
     this.environment.figures.pauses += 1;
   }
 
-  /** Loses the disk, and with it the identity of the replica. */
+  /** Erases the disk, which gives the replica a new identity. */
   wipe(): void {
     this.crash();
     this.environment.checks.rules.bury(this.id, this.disk);
@@ -200,7 +208,9 @@ export class Host {
     this.flushes.add();
   }
 
-  /** A write of the host itself. `then` is called once it is durable. */
+  /**
+   * Performs a write that originates in the host instead of the core, and calls `then` once it is durable.
+   */
   store(write: Write, then: () => void): void {
     this.write(write);
     if (this.environment.knobs.gated) then();
@@ -218,7 +228,7 @@ export class Host {
     this.environment.transcript.note(this.environment.schedule.now, kind, this.index, text);
   }
 
-  /** Carries out all batches of the core. */
+  /** Processes all of the core's pending batches. */
   drive(): void {
     const { raft, environment } = this;
     if (raft === undefined) return;

@@ -1,11 +1,14 @@
-/** Frequent changes of leader, which leave different entries in the logs. */
+/** Faults that force frequent leader changes, so that the replicas' logs diverge. */
 
 import type { ActionContext, WeightedAction } from "./action.ts";
 import type { Host } from "./host.ts";
 import { DIRECTIONS } from "./network.ts";
 import { CRASH_POINTS } from "./ready-loop.ts";
 
-/** A leader receives late responses or none, while clients read from it and write to other replicas. */
+/**
+ * Delays responses to a leader and then partitions it, while clients read from it and write to other
+ * replicas.
+ */
 export const STALE_LEADER: WeightedAction = [
   3,
   "stale leader",

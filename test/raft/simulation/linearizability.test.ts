@@ -1,4 +1,4 @@
-/** Tests of the checker, with histories that are linearizable and others that are not. */
+/** Tests the linearizability checker with valid and invalid histories. */
 import { describe, expect, test } from "vitest";
 import { isLinearizable, type Operation, unexplained } from "./linearizability.ts";
 import { Random } from "./random.ts";
@@ -34,19 +34,19 @@ const compareAndSet = (
   ...(result !== undefined && { result }),
 });
 
-describe("a history of one register", () => {
-  test("without concurrency has only one order", () => {
+describe("the linearizability checker", () => {
+  test("requires sequential operations to take effect in order", () => {
     expect(isLinearizable([write(1, 0, 1), read(1, 2, 3), write(2, 4, 5), read(2, 6, 7)])).toBe(true);
     expect(isLinearizable([write(1, 0, 1), read(0, 2, 3)])).toBe(false);
     expect(isLinearizable([write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)])).toBe(false);
   });
 
-  test("may or may not include a concurrent write, but not first include it and then not", () => {
+  test("lets a read miss a concurrent write, unless an earlier read has seen it", () => {
     expect(isLinearizable([write(1, 0, 9), read(0, 1, 2), read(1, 3, 4)])).toBe(true);
     expect(isLinearizable([write(1, 0, 9), read(1, 1, 2), read(0, 3, 4)])).toBe(false);
   });
 
-  test("lets a write without an answer take effect once, at any later time", () => {
+  test("lets an unacknowledged write take effect at any later time, but only once", () => {
     const lost = write(1, 0, Number.POSITIVE_INFINITY);
     expect(isLinearizable([lost, write(2, 1, 2), read(2, 3, 4), read(1, 5, 6)])).toBe(true);
     expect(isLinearizable([lost, write(2, 1, 2), read(1, 3, 4), read(2, 5, 6), read(1, 7, 8)])).toBe(false);
@@ -59,7 +59,7 @@ describe("a history of one register", () => {
     expect(isLinearizable([compareAndSet(1, 0, undefined, 0, 5), read(1, 1, 2)])).toBe(true);
   });
 
-  test("gives the same result as a search of all orders", () => {
+  test("agrees with a brute-force search of all orderings", () => {
     const random = new Random(7);
     const verdicts = [0, 0];
     for (let round = 0; round < 3_000; round += 1) {
@@ -79,7 +79,7 @@ describe("a history of one register", () => {
   });
 });
 
-test("the history of the key that is not linearizable is returned", () => {
+test("the checker returns the history of the key that violates linearizability", () => {
   const writeOfOtherKey = { ...write(5, 0, 1), key: 2 };
   expect(unexplained([write(1, 0, 1), writeOfOtherKey, read(1, 2, 3)])).toBeUndefined();
   const stale = { ...read(0, 2, 3), key: 2 };
@@ -89,7 +89,7 @@ test("the history of the key that is not linearizable is returned", () => {
   ]);
 });
 
-/** Every order that respects real time, tried one after the other. */
+/** A brute-force checker that tries every ordering consistent with real time. */
 function someOrderExplains(left: readonly Operation[], state: number): boolean {
   if (left.length === 0) return true;
   const firstAnswer = Math.min(...left.map(({ answered }) => answered));

@@ -5,36 +5,36 @@
  */
 
 export interface Operation {
-  /** Also the value that a write or a successful compare-and-set stores. */
+  /** The operation's ID, which is also the value that a write or a successful compare-and-set stores. */
   readonly operation: number;
   readonly type: "write" | "compare-and-set" | "read";
   readonly key: number;
   /** The expected value of a compare-and-set. */
   readonly expected?: number;
-  /** When it began and ended; all these numbers are different. */
+  /** When the operation started. All start and finish times in a history are distinct. */
   readonly called: number;
-  /** Infinite for an operation that took effect without an answer. */
+  /** When the operation finished, or infinity if it took effect without a response. */
   readonly answered: number;
-  /** The value read, or whether the compare-and-set succeeded; `undefined` without an answer. */
+  /** The value read, or whether the compare-and-set succeeded. Omitted if there was no response. */
   readonly result?: number | boolean;
 }
 
-/** Longest history of one key. */
+/** The maximum number of operations per key that the checker supports. */
 export const MOST_OPERATIONS = 60;
 
 const HALF = 30;
 
 interface Event {
   readonly operation: Operation;
-  /** Bit of the operation in the set of operations already in order. */
+  /** This operation's position in the bit set of linearized operations. */
   readonly bit: number;
-  /** The answer, for a call. */
+  /** For a call event, the matching response event. */
   answer: Event | undefined;
   previous: Event | undefined;
   next: Event | undefined;
 }
 
-/** A history of one key that is not linearizable, or `undefined` if there is none. */
+/** Returns the history of the first key that isn't linearizable, or `undefined` if all are. */
 export function unexplained(operations: readonly Operation[]): readonly Operation[] | undefined {
   const byKey = new Map<number, Operation[]>();
   for (const operation of operations) {
@@ -48,7 +48,7 @@ export function unexplained(operations: readonly Operation[]): readonly Operatio
   return undefined;
 }
 
-/** The operations must all be on one key, whose first value is `0`. */
+/** Checks the history of a single key, whose initial value is 0. */
 export function isLinearizable(history: readonly Operation[]): boolean {
   if (history.length > MOST_OPERATIONS) {
     throw new Error(`${history.length} operations on one key are more than the search can take`);
@@ -76,7 +76,8 @@ export function isLinearizable(history: readonly Operation[]): boolean {
       } else event = event.next;
       continue;
     }
-    // The answer of an operation that is not in order yet: an earlier choice was wrong.
+    // We reached the response of an operation that isn't linearized yet, so an earlier choice was wrong.
+    // Backtrack.
     const last = path.pop();
     if (last === undefined) return false;
     state = last.before;
@@ -123,7 +124,10 @@ function linked(history: readonly Operation[]): Event {
   return head;
 }
 
-/** Removes a call and its answer from the list. They keep their links, so that they can be inserted again. */
+/**
+ * Unlinks a call and its response from the list. They keep their own pointers, so that `unlift` can restore
+ * them.
+ */
 function lift(call: Event): void {
   bridge(call);
   if (call.answer !== undefined) bridge(call.answer);

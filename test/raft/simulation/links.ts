@@ -1,11 +1,11 @@
 /**
- * Links between processes, each in one direction and with its own random stream. They lose, repeat, delay and
- * reorder messages, and can be slow or down.
+ * One-way network links between simulated processes, each with its own random stream. A link can drop,
+ * duplicate, delay and reorder messages, and can be slow or down.
  */
 import { Random, streamOf } from "./random.ts";
 import type { Schedule } from "./schedule.ts";
 
-/** Probabilities in `[0, 1]`, times in milliseconds. */
+/** A link's fault rates. Probabilities are between 0 and 1, and times are in milliseconds. */
 export interface LinkFaults {
   readonly loss: number;
   readonly repetition: number;
@@ -19,7 +19,7 @@ interface Link {
   isCut: boolean;
   /** Additional delay in milliseconds. */
   slowness: number;
-  /** The numbers of the last message sent and of the newest one that arrived. */
+  /** The sequence number of the last message sent. `arrived` is the highest one received. */
   sent: number;
   arrived: number;
 }
@@ -29,12 +29,12 @@ export interface Traffic {
   sent: number;
   dropped: number;
   repeated: number;
-  /** Arrived after a message that was sent later. */
+  /** The number of messages that arrived out of order. */
   overtaken: number;
 }
 
 const MOST_COPIES = 3;
-/** Additional delay of some repetitions. */
+/** Some duplicates take this many times the normal delay. */
 const LATE_FACTOR = 50;
 
 export class Links {
@@ -73,7 +73,10 @@ export class Links {
     return this.#link(from, to).random;
   }
 
-  /** Calls `arrive` for each copy of a message that arrives. False if none does. */
+  /**
+   * Sends a message, and calls `arrive` for each copy that is delivered. Returns false if it is dropped right
+   * away.
+   */
   carry(from: string, to: string, arrive: () => void, delay = 0): boolean {
     const link = this.#link(from, to);
     const { random } = link;

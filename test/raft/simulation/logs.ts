@@ -21,7 +21,7 @@ export class Logs {
   readonly #history: History;
   readonly #entries = new Map<number, Known>();
   readonly #votes = new Map<string, string>();
-  /** Term and vote as last written, by replica. */
+  /** The term and vote that each replica last wrote. */
   readonly #hardStates = new Map<string, HardState>();
 
   constructor(history: History) {
@@ -55,9 +55,9 @@ export class Logs {
     }
   }
 
-  /** The replica has restarted. */
+  /** Called after a replica restarts. */
   restarted(host: Host): void {
-    // Writes that were not durable may be missing. No message depended on them.
+    // The crash may have lost unflushed writes. That's safe, because no message depended on them.
     if (this.#hardStates.has(host.id)) this.#hardStates.set(host.id, host.disk.hardState);
   }
 
@@ -95,7 +95,8 @@ export class Logs {
       );
     }
     for (let index = first.index; index <= Math.min(end, this.#history.entries.length); index += 1) {
-      // A replica that has not reached the term of the commit was not part of its majority, and may still follow an older leader.
+      // A replica that hasn't reached the term in which the entry was committed wasn't part of that quorum,
+      // so an older leader may still overwrite its copy.
       if (status.term < this.#history.committedIn(index) && index > host.machine.applied) continue;
       const decided = this.#history.entries[index - 1];
       if (decided !== undefined && host.disk.termAt(index) === decided.term) {

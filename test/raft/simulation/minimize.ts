@@ -1,6 +1,7 @@
 /**
- * Minimizes a scenario while it breaks the same invariant: fewer features, fewer actions (by delta debugging),
- * fewer steps, and other environment seeds if necessary. Deterministic, with a maximum number of runs.
+ * Shrinks a failing scenario as far as it still violates the same invariant. It removes features, actions (by
+ * delta debugging) and steps, and tries other environment seeds where necessary. The search is deterministic,
+ * and its number of runs is capped.
  */
 import { FEATURES, type Scenario } from "./scenario.ts";
 import { type Result, simulate } from "./simulation.ts";
@@ -13,7 +14,7 @@ export interface Minimized {
   readonly actions: readonly string[];
 }
 
-/** Environment seeds that are tried before an action counts as necessary. */
+/** How many environment seeds to try before concluding that an action can't be removed. */
 const ENVIRONMENT_SEEDS = 3;
 
 export function minimize(found: Scenario, mostRuns = 3_000): Minimized {
@@ -46,7 +47,7 @@ export function minimize(found: Scenario, mostRuns = 3_000): Minimized {
   };
   const simplify = () => {
     for (const feature of FEATURES) {
-      // Last of all, because it changes the time of all later actions.
+      // "waiting" is removed last, because that shifts the time of all later actions.
       if (feature === "waiting" || best.scenario.without.has(feature)) continue;
       breaks({ ...best.scenario, without: new Set([...best.scenario.without, feature]) });
     }

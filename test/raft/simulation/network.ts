@@ -1,6 +1,5 @@
 /**
- * The network between processes: messages of the core, and messages of the hosts for bootstrap and snapshots.
- * All of them use the same links.
+ * The simulated network. Raft messages, bootstrap messages and snapshot transfers all share the same links.
  */
 import type { Message } from "../../../src/raft/index.ts";
 import type { Environment } from "./environment.ts";
@@ -20,7 +19,7 @@ export class Network {
   readonly #environment: Environment;
   readonly #hosts: readonly Host[];
   readonly #links: Links;
-  /** All messages of this kind are lost. */
+  /** While this is set, the network drops all requests or all responses. */
   muted: "requests" | "responses" | undefined;
 
   constructor(environment: Environment, hosts: readonly Host[]) {
@@ -67,7 +66,7 @@ export class Network {
 
   send(from: Host, message: Message<Command>, delay: number): void {
     const to = this.#hosts.find((host) => host.id === message.to);
-    // No such replica, or one that has lost its disk since.
+    // The recipient doesn't exist, or has a new ID because it lost its disk.
     if (to === undefined) return;
     if (message.type === "snapshot-offer") {
       this.#sendImage(from, to, message, delay);
@@ -86,7 +85,7 @@ export class Network {
     }
   }
 
-  /** Calls `arrive` when a message from `from` arrives at `to`. False if it is lost. */
+  /** Sends a message, and calls `arrive` when it is delivered. Returns false if it is dropped right away. */
   carry(from: Host, to: Host, arrive: () => void, delay = 0): boolean {
     return this.#links.carry(from.name, to.name, arrive, delay);
   }
@@ -135,12 +134,12 @@ export class Network {
       },
       time,
     );
-    // The core always gets a report.
+    // The core must always learn the result, so report a failure if delivery isn't confirmed in time.
     schedule.after(time + 300, () => report("failed"));
   }
 }
 
-/** Sender and receiver share the objects of a message, so neither may change them. */
+/** Freezes a message to catch mutations, since the sender and receiver share its objects. */
 function freeze(message: Message<unknown>): void {
   Object.freeze(message);
   if (message.type !== "append-request") return;

@@ -1,6 +1,6 @@
 /**
- * Operators: they change the membership, transfer leadership, take snapshots, compact logs, and replace replicas
- * that have lost their disk.
+ * Simulated operators, who change the membership, transfer leadership, take snapshots, compact logs, and
+ * replace replicas that have lost their disk.
  */
 import type { MembershipChange, Outcome, Raft, Refusal } from "../../../src/raft/index.ts";
 import { leaderNamed } from "./clients.ts";
@@ -12,13 +12,13 @@ import { type Command, Machine } from "./state-machine.ts";
 
 const MOST_ATTEMPTS = 6;
 const TIMEOUT_MS = 80;
-/** Refusals after which a request is not repeated. */
+/** Rejections that aren't retried. */
 const FINAL: ReadonlySet<Refusal["type"]> = new Set(["invalid-change", "change-in-progress"]);
 
 export class Operators {
   readonly #environment: Environment;
   readonly #hosts: readonly Host[];
-  /** Processes that are taking a snapshot, by host and life. */
+  /** The processes that are taking a snapshot, keyed by ID and crash count. */
   readonly #taking = new Set<string>();
   #stopped = false;
 
@@ -27,7 +27,7 @@ export class Operators {
     this.#hosts = hosts;
   }
 
-  /** Sends no more requests. */
+  /** Stops sending requests. */
   stop(): void {
     this.#stopped = true;
   }
@@ -50,7 +50,7 @@ export class Operators {
     });
   }
 
-  /** Repeats a refused request, at the leader named in the refusal or a little later. */
+  /** Sends a request. If it is rejected, retries at the leader, or at the same host after a delay. */
   #insist(
     host: Host,
     ask: (raft: Raft<Command>, host: Host) => Outcome | undefined,
@@ -67,7 +67,7 @@ export class Operators {
     });
   }
 
-  /** Takes a snapshot. It is durable some time later. */
+  /** Takes a snapshot, and calls `then` once it is durable. */
   snapshot(host: Host, then: () => void = () => {}): void {
     if (host.raft === undefined) return;
     const at = host.machine.applied;
@@ -85,7 +85,7 @@ export class Operators {
         this.#taking.delete(key);
         this.#environment.figures.snapshots += 1;
         host.note(52, () => `${host.id} has an image of ${applied}`);
-        // A newer one may have been installed meanwhile.
+        // A newer snapshot may have been installed during the write.
         if (host.disk.newestImage?.descriptor.last.index === applied) host.raft?.snapshotTaken(descriptor);
         then();
       });
@@ -105,7 +105,10 @@ export class Operators {
     });
   }
 
-  /** Makes a useful membership change, chosen by `choice` and `which` in `[0, 1)`. */
+  /**
+   * Proposes a plausible membership change. The random numbers `choice` and `which`, both in `[0, 1)`, select
+   * the kind of change and the replica.
+   */
   reconfigure(leader: Host, choice: number, which: number): void {
     this.#insist(leader, (raft, host) => {
       const { current } = this.#environment.checks.rules;
@@ -132,7 +135,7 @@ export class Operators {
     );
     const learner = one(learners.filter((id) => id !== dead));
     const voter = one(voters);
-    // A member that is lost for ever is replaced before anything else.
+    // Replacing a permanently lost member takes priority.
     if (dead !== undefined) {
       if (learners.includes(dead)) return [{ type: "remove", replica: dead }];
       if (learner !== undefined)
@@ -162,7 +165,10 @@ export class Operators {
       : [];
   }
 
-  /** Prepares a process that is to be added, with an empty disk or its own. */
+  /**
+   * Prepares a process to join the group, with an empty disk unless it has run as a member. Returns false if
+   * it isn't eligible.
+   */
   #admit(host: Host): boolean {
     if (host.stage === "member") return true;
     if (host.stage === "blank" && !this.#environment.knobs.spares.includes(host.name)) return false;
@@ -173,7 +179,7 @@ export class Operators {
     return true;
   }
 
-  /** Whether the group survives if a replica loses its disk for ever. */
+  /** Whether the group can survive the permanent loss of this replica's disk. */
   mayLose(host: Host): boolean {
     const { rules } = this.#environment.checks;
     const { current } = rules;

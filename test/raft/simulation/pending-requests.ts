@@ -1,8 +1,11 @@
-/** Requests at one replica that wait for a command to be applied or for a read to be granted. */
+/**
+ * Tracks the client requests that are waiting at a replica for a command to be applied or a read to be
+ * granted.
+ */
 import type { ReadResult } from "../../../src/raft/index.ts";
 import type { Machine, SimEntry } from "./state-machine.ts";
 
-/** Answers a client. */
+/** A callback that sends a response to a client. */
 export type Answer = () => void;
 
 export type ReadAnswer = { readonly type: "value"; readonly value: number } | { readonly type: "aborted" };
@@ -39,7 +42,7 @@ export class PendingRequests {
     return this.#reads.has(id);
   }
 
-  /** Applies entries. Returns the answers to their requests. */
+  /** Applies entries, and returns the responses for the clients that are waiting for them. */
   applying(machine: Machine, entries: readonly SimEntry[]): Answer[] {
     const answers: Answer[] = [];
     for (const entry of entries) {
@@ -55,12 +58,12 @@ export class PendingRequests {
     return answers;
   }
 
-  /** The answers to reads that are aborted, or granted at an index that is applied. */
+  /** Returns the responses for reads that were aborted, or whose read index has now been applied. */
   reading(machine: Machine, results: readonly ReadResult[]): Answer[] {
     const answers: Answer[] = [];
     for (const result of results) {
       const read = this.#reads.get(result.id);
-      // The client no longer waits.
+      // The client is no longer waiting.
       if (read === undefined) continue;
       this.#reads.delete(result.id);
       if (result.type === "granted") this.#granted.push({ index: result.index, read });

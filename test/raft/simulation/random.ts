@@ -1,8 +1,8 @@
 /**
- * A random number generator with a seed (mulberry32).
+ * A seeded random number generator (mulberry32).
  *
- * With a clock, it restarts every millisecond from the seed and the time. Its numbers then do not depend on how
- * many were drawn before, so leaving out an event does not change the later ones.
+ * If given a clock, it reseeds itself every millisecond from the seed and the time. Its output then doesn't
+ * depend on how many numbers were drawn earlier, so removing an event doesn't change later ones.
  */
 export class Random {
   #state: number;
@@ -16,7 +16,7 @@ export class Random {
     this.#clock = clock;
   }
 
-  /** In `[0, 1)`. */
+  /** Returns a random number in `[0, 1)`. */
   readonly next = (): number => {
     if (this.#clock !== undefined) this.#restart(Math.floor(this.#clock.now));
     this.#state = (this.#state + 0x6d2b79f5) | 0;
@@ -48,7 +48,7 @@ export class Random {
 }
 
 export interface Clock {
-  /** In milliseconds. */
+  /** The current time in milliseconds. */
   readonly now: number;
 }
 

@@ -1,8 +1,10 @@
 /**
- * Carries out the batches of a core, in the order that {@link Ready} requires. Can crash between any two steps.
+ * Processes the Raft core's batches in the order that {@link Ready} requires, and can crash between any two
+ * steps.
  *
- * A *patient* host waits for the disk before it reports a batch as durable. A *gated* host reports it at once,
- * and holds all later messages back until it is durable, as Durable Objects do.
+ * An *ungated* host waits for the disk before it reports a batch as durable. A *gated* host reports it
+ * immediately, but holds back all later messages until it really is durable, like a Durable Object's output
+ * gate.
  */
 import type { Message, Raft, Ready, Status } from "../../../src/raft/index.ts";
 import type { Environment } from "./environment.ts";
@@ -13,7 +15,7 @@ import { type Command, Machine } from "./state-machine.ts";
 import { describe } from "./transcript.ts";
 import { Violation } from "./violation.ts";
 
-/** Messages and reports that wait until a number of writes is durable. */
+/** Messages and notifications that are held until the first `writes` writes are durable. */
 interface Held {
   readonly writes: number;
   /** The batch to be reported as durable. */
@@ -36,7 +38,7 @@ export class ReadyLoop {
   readonly #environment: Environment;
   readonly #random: Random;
   #held: Held[] = [];
-  /** Delay for all messages. */
+  /** The extra delay for outgoing messages while the process is stalled. */
   #delay = 0;
 
   constructor(host: Host, random: Random) {
@@ -49,21 +51,21 @@ export class ReadyLoop {
     return this.#held.length > 0;
   }
 
-  /** The process has crashed, with `durable` durable writes. */
+  /** Discards held output after a crash, which the first `durable` writes survived. */
   forget(durable: number): void {
-    // Their entries are applied on the disk, although no client was answered.
+    // Batches that reached the disk count as applied, even though no client received a response.
     for (const { writes, ready } of this.#held) {
       if (ready !== undefined && writes <= durable) this.#environment.checks.delivered(this.#host, ready);
     }
     this.#held = [];
   }
 
-  /** Waits until all writes so far are durable. */
+  /** Holds `what` until all writes issued so far are durable. */
   hold(what: Omit<Held, "writes">): void {
     this.#held.push({ writes: this.#host.flushes.written, ...what });
   }
 
-  /** Carries out all batches. False if the process crashes meanwhile. */
+  /** Processes all pending batches. Returns false if the process crashes along the way. */
   run(raft: Raft<Command>, delay: number): boolean {
     this.#delay = delay;
     for (let count = 0; ; count += 1) {
@@ -124,7 +126,7 @@ export class ReadyLoop {
     this.settle();
   }
 
-  /** Sends and reports what has waited for writes that are durable now. */
+  /** Releases held output whose writes are now durable. */
   settle(): void {
     const host = this.#host;
     for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
@@ -135,7 +137,7 @@ export class ReadyLoop {
       if (ready !== undefined) this.#environment.checks.delivered(host, ready);
       if (sequence !== undefined) {
         host.raft?.advance({ persisted: sequence });
-        // An older report that is late has no effect.
+        // Occasionally repeat a stale notification, which the core must ignore.
         if (sequence > 1 && this.#random.chance(0.02)) host.raft?.advance({ persisted: sequence - 1 });
       }
       if (status !== undefined) this.#environment.checks.observed(host, status);
@@ -145,7 +147,10 @@ export class ReadyLoop {
     }
   }
 
-  /** `exact`: no later write is durable, so the disk is in the state in which the messages were composed. */
+  /**
+   * Sends messages. `exact` means that no later write is durable, so the disk is still in the state that the
+   * messages were based on.
+   */
   #send(messages: readonly Message<Command>[], exact = true): void {
     for (const message of messages) {
       this.#environment.checks.sending(this.#host, message, exact);

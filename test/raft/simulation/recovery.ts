@@ -1,7 +1,7 @@
 /**
- * The end of a run: faults stop and all members run. Within a time limit there must be a leader, requests must
- * be committed, and all replicas must have the same log and state. If quiescence is on, the group must then
- * quiesce, and wake with the next request.
+ * The final phase of a run, which checks liveness. All faults stop and all members restart. Within a time
+ * limit, the group must elect a leader, commit requests, and converge on the same log and state. If
+ * quiescence is enabled, it must then go idle and wake on the next request.
  */
 import { isQuorum, membersOf } from "./configuration-rules.ts";
 import type { Host } from "./host.ts";
@@ -82,7 +82,7 @@ function stopRemoved(simulation: Simulation): void {
     host.retired = false;
     host.start();
   }
-  // Also if a change is not written yet.
+  // Ask running replicas directly, to catch changes that they haven't written yet.
   const changing = members.some((host) => {
     const inForce = host.raft === undefined ? rules.inForce(host) : host.raft.status.configuration;
     return JSON.stringify(inForce) !== JSON.stringify(current);
@@ -95,14 +95,19 @@ function stopRemoved(simulation: Simulation): void {
   }
 }
 
-/** A quiescent group without a leader does not wake by itself: a request makes a replica campaign. */
+/**
+ * Makes quiescent replicas campaign, as a request would. An idle group without a leader never wakes on its
+ * own.
+ */
 function wake({ hosts }: Simulation): void {
   for (const host of hosts) {
     if (host.raft !== undefined && host.raft.wakeAt === undefined) host.event((raft) => raft.campaign());
   }
 }
 
-/** Whether a quorum runs, in the current configuration and in those in force at the replicas. */
+/**
+ * Whether a quorum is running, both in the committed configuration and in the one that each replica is using.
+ */
 function isViable({ environment, hosts }: Simulation): boolean {
   const { rules } = environment.checks;
   const alive = (id: string) => hosts.some((host) => host.id === id && host.raft !== undefined);

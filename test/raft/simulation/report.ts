@@ -1,4 +1,4 @@
-/** Reports a violation: the invariant, the last events, and the command that repeats it. */
+/** Formats a violation report: the invariant, the last events, and the command that reproduces it. */
 import { type Feature, type Scenario, STEPS } from "./scenario.ts";
 import { type Result, simulate } from "./simulation.ts";
 
@@ -29,7 +29,7 @@ export function commandOf(scenario: Scenario): string {
   return `npm run trial -- simulate ${argumentsOf(scenario)}`;
 }
 
-/** The broken invariant, with seed, step and time. */
+/** Describes the violated invariant, along with the seed, step and time. */
 export function verdictOf(
   { seed }: Scenario,
   { error, step, now }: NonNullable<Result["violation"]>,
@@ -54,7 +54,7 @@ export function reportOf(scenario: Scenario, { violation, hash }: Result): strin
   ].join("\n");
 }
 
-/** `3-7,9` for 3, 4, 5, 6, 7 and 9. */
+/** Formats numbers as ranges. For example, 3, 4, 5, 6, 7 and 9 become `3-7,9`. */
 export function rangesOf(numbers: ReadonlySet<number>): string {
   const ranges: string[] = [];
   let start: number | undefined;

@@ -1,4 +1,4 @@
-/** Requests of clients, and work of operators. */
+/** The client requests and operator actions that the simulation chooses from. */
 import type { WeightedAction } from "./action.ts";
 
 export const REQUESTS: readonly WeightedAction[] = [

@@ -1,6 +1,6 @@
 /**
- * A scenario is drawn from a seed: members, options, fault rates and actions. To minimize it, features and
- * actions can be left out, and the environment can get another seed.
+ * Generates a scenario from a seed: its members, options, fault rates and actions. The minimizer can remove
+ * features and actions, and reseed the environment.
  */
 import type { Limits, RaftOptions, Timing } from "../../../src/raft/index.ts";
 import type { LinkFaults } from "./links.ts";
@@ -22,23 +22,25 @@ export const FEATURES = [
   "spares",
   "quiescence",
   "preferred-leader",
-  // The time between actions that are left out.
+  // The delays that removed actions leave behind.
   "waiting",
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
 export interface Scenario {
   readonly seed: number;
-  /** Changes the random numbers of network, disks, replicas and clocks, but not the actions. */
+  /** Reseeds the network, disks, replicas and clocks without changing the actions. */
   readonly environmentSeed: number;
   /** Number of steps with faults. */
   readonly steps: number;
-  /** The numbers of the actions that take place; all if absent. */
+  /** The sequence numbers of the actions to run. Defaults to all of them. */
   readonly only?: ReadonlySet<number>;
   readonly without: ReadonlySet<Feature>;
-  /** Does not check when a leader changes the membership, only the consequences. */
+  /**
+   * Skips the checks on when a leader may change the membership, so that only the consequences are detected.
+   */
   readonly effectsOnly?: boolean;
-  /** The mutation in the core, if any. */
+  /** The ID of the mutation that was injected into the core, if any. */
   readonly bug?: string;
 }
 
@@ -66,13 +68,13 @@ export interface Knobs {
   readonly founders: readonly string[];
   readonly spares: readonly string[];
   readonly timing: Timing;
-  /** Hosts extend their timeouts by multiples of this, which change every half second. */
+  /** Hosts extend their timeouts by 0, 1 or 2 times this amount, switching every half second. */
   readonly slack: number;
-  /** A replica with a lower election timeout, which should rather lead. */
+  /** The preferred leader, which is given shorter election timeouts. */
   readonly preferred: string | undefined;
   readonly limits: Limits;
   readonly options: Pick<RaftOptions<never>, "preVote" | "checkQuorum" | "startQuiesced">;
-  /** See `ready-loop.ts`. */
+  /** Whether hosts emulate a Durable Object's output gate. See `ready-loop.ts`. */
   readonly gated: boolean;
   /** Largest drift of a clock, as a fraction. */
   readonly drift: number;
@@ -85,7 +87,7 @@ export interface Knobs {
   readonly beginsLed: boolean;
   /** Average milliseconds between actions. */
   readonly pace: number;
-  /** Share of faults and operations among the actions. */
+  /** The fraction of actions that are faults or operator actions instead of client requests. */
   readonly faultShare: number;
   readonly operationShare: number;
   /** Faults mainly affect leaders. */
@@ -133,7 +135,10 @@ const WIDE: Limits = {
   committedBytes: 500 * COMMAND_BYTES,
 };
 
-/** Draws everything, also features that are left out later, so that leaving one out does not change the others. */
+/**
+ * Picks random values for all settings, even for disabled features, so that disabling one doesn't change the
+ * others.
+ */
 function drawn(seed: number): Knobs {
   const random = new Random(streamOf(seed, 1));
   const size = random.chance(0.4) ? 5 : 3;

@@ -1,4 +1,7 @@
-/** A queue of events by simulated time; events at the same time keep their order. */
+/**
+ * An event queue ordered by simulated time. Simultaneous events run in the order in which they were
+ * scheduled.
+ */
 import { Violation } from "./violation.ts";
 
 interface Item {
@@ -11,7 +14,10 @@ function before(a: Item, b: Item): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order);
 }
 
-/** Most events at one time. More means that an event schedules itself again without delay. */
+/**
+ * The maximum number of events at one instant. Exceeding it means that an event keeps rescheduling itself
+ * with no delay.
+ */
 const MOST_AT_ONCE = 20_000;
 
 export class Schedule {
@@ -40,7 +46,7 @@ export class Schedule {
     this.at(this.now + delay, run);
   }
 
-  /** Runs the next event. False if there is none. */
+  /** Runs the next event. Returns false if the queue is empty. */
   next(): boolean {
     const first = this.#items[0];
     if (first === undefined) return false;

@@ -1,5 +1,5 @@
 /**
- * A simulation of three replicas whose faults and requests come from a test instead of the seed. The seed still draws
+ * A three-replica simulation in which the test scripts the faults and requests. The seed still determines
  * timeouts and delays, and all invariants are checked at every step.
  */
 import type { Status } from "../../../src/raft/index.ts";
@@ -26,7 +26,7 @@ export class ScriptedSimulation extends Simulation {
     return this.hosts.map(({ status }) => status);
   }
 
-  /** The leader of the newest term. There must be one. */
+  /** The leader with the highest term. Throws if there is none. */
   get leader(): Host {
     const termOf = ({ status }: Host) => status?.term ?? 0;
     const [leader] = this.hosts.filter(({ leads }) => leads).sort((a, b) => termOf(b) - termOf(a));
@@ -44,7 +44,7 @@ export class ScriptedSimulation extends Simulation {
       throw new Error(`seed ${this.scenario.seed}: not within ${limit} ms: ${what}`);
   }
 
-  /** Proposes `count` writes at `host`. Their client does not repeat them. */
+  /** Proposes `count` writes at `host`, without retries. */
   write(host: Host, count = 1): void {
     this.clients.burst(host, this.environment.randomFor("scripted client"), count);
   }

@@ -1,8 +1,12 @@
 /**
- * Runs one seed: `npm run trial -- simulate --seed N [--transcript|--brief] [--minimize]`. Minimized scenarios also use
- * `--steps`, `--environment-seed`, `--without` and `--only`. `--bug ID` puts a fault of `test/mutation` into the
- * core; without `--seed` it then looks for the first seed that finds it. `--effects-only` does not check when a
- * leader changes the membership, only the consequences. Exit code 1 if an invariant is broken.
+ * Runs the simulation for one seed: `npm run trial -- simulate --seed N [--transcript|--brief] [--minimize]`.
+ * Exits with status 1 if an invariant is violated.
+ *
+ * - `--steps`, `--environment-seed`, `--without` and `--only` describe a minimized scenario.
+ * - `--bug ID` injects a fault from `test/mutation` into the core. Without `--seed`, it searches for the
+ *   first seed that detects the fault.
+ * - `--effects-only` skips the checks on when a leader may change the membership, so that only the
+ *   consequences are detected.
  */
 import { parseArgs } from "node:util";
 import { mutationNamed } from "../../mutation/faults/index.ts";
@@ -29,7 +33,7 @@ if (bug !== undefined) {
   install(bug);
   console.log(`the fault in the core: ${mutationNamed(bug).fault}`);
 }
-// Only now, because these modules import the core.
+// These modules import the core, so they must be loaded after the mutation is installed.
 const { printFigures } = await import("./figures.ts");
 const { minimize } = await import("./minimize.ts");
 const { argumentsOf, commandOf, numbersIn, reportOf, verdictOf } = await import("./report.ts");

@@ -1,6 +1,7 @@
 /**
- * Runs whole groups with random faults for a few hundred seeds: all invariants hold, the same seed gives the same
- * run, and enough faults and requests take place. `npm run trial -- soak` runs many more seeds.
+ * Simulates Raft groups under random faults for a few hundred seeds. Checks that all invariants hold, that
+ * runs are deterministic, and that they exercise enough faults and requests. `npm run trial -- soak` runs
+ * many more seeds.
  */
 import { describe, expect, test } from "vitest";
 import { addFigures, noFigures } from "./figures.ts";
@@ -12,7 +13,7 @@ const SEEDS = 300;
 const SEEDS_REPEATED = 40;
 
 describe("a group with faults, membership changes and requests", () => {
-  test(`keeps all invariants and recovers, with ${SEEDS} seeds`, () => {
+  test(`maintains all invariants and recovers, across ${SEEDS} seeds`, () => {
     const figures = noFigures();
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       const scenario = scenarioOf(seed);
@@ -20,7 +21,7 @@ describe("a group with faults, membership changes and requests", () => {
       if (result.violation !== undefined) throw new Error(reportOf(scenario, result));
       addFigures(figures, result.figures);
     }
-    // Everything that the simulation can do must have happened.
+    // Every kind of event must have occurred at least once.
     const { withoutQuorum, ...happened } = figures;
     for (const [what, count] of Object.entries(happened)) expect(count, what).toBeGreaterThan(0);
     expect(withoutQuorum).toBeLessThan(SEEDS / 50);
@@ -39,7 +40,7 @@ describe("a group with faults, membership changes and requests", () => {
     expect(figures.quiescentGroups).toBeGreaterThan(SEEDS / 20);
   }, 240_000);
 
-  test("lets a deposed leader overwrite a copy that was not counted for the commit", () => {
+  test("may let a deposed leader overwrite a committed entry on a replica outside the committing quorum", () => {
     expect(simulate(scenarioOf(1_007_522)).violation).toBeUndefined();
   });
 
@@ -53,7 +54,7 @@ describe("a group with faults, membership changes and requests", () => {
     expect(hashes.size).toBe(SEEDS_REPEATED);
   });
 
-  test("a scenario can be repeated with the reported command", () => {
+  test("reports a command that reproduces the scenario", () => {
     const scenario = { ...scenarioOf(42), environmentSeed: 2, steps: 99, only: new Set([1, 2, 3, 7]) };
     expect(commandOf(scenario)).toBe(
       "npm run trial -- simulate --seed 42 --environment-seed 2 --steps 99 --only 1-3,7",

@@ -1,6 +1,6 @@
 /**
- * One run: bootstrap, a number of steps with faults, then recovery without faults. A step is one event: a message
- * arrives, a write completes, a timer fires, or an action takes place.
+ * Runs one simulation in three phases: bootstrap, a fixed number of steps with faults, and recovery without
+ * faults. A step is one event: a message arrives, a write completes, a timer fires, or an action runs.
  */
 
 import type { ActionContext } from "./action.ts";
@@ -26,14 +26,14 @@ export interface Result {
   readonly hash: string;
   readonly figures: Figures;
   readonly knobs: Knobs;
-  /** Names of the actions that took place, by number. */
+  /** The names of the actions that ran, keyed by sequence number. */
   readonly performed: ReadonlyMap<number, string>;
   readonly violation?: { readonly step: number; readonly now: number; readonly error: Violation };
-  /** Only if recorded. */
+  /** The transcript, if recording was enabled. */
   readonly lines?: readonly string[];
 }
 
-/** Half of it with faults, half of it without. */
+/** The time limit for bootstrapping. Faults are turned off for the second half. */
 const FOUNDING_MS = 6_000;
 const FIRST_ELECTION_MS = 2_000;
 
@@ -122,10 +122,10 @@ export class Simulation implements ActionContext {
     this.steps += 1;
   }
 
-  /** Steps until `condition` holds; false if it does not within `limit` milliseconds. */
+  /** Runs events until `condition` holds. Returns false if that takes more than `limit` milliseconds. */
   until(condition: () => boolean, limit: number): boolean {
     const end = this.environment.schedule.now + limit;
-    // So that there is always a next event.
+    // Schedule a periodic no-op, so that the event queue never runs empty.
     const pulse = () => {
       if (this.environment.schedule.now < end) this.environment.schedule.after(10, pulse);
     };
@@ -137,7 +137,7 @@ export class Simulation implements ActionContext {
     return true;
   }
 
-  /** False if the bootstrap is impossible, because a disk was lost. */
+  /** Bootstraps the group. Returns false if a lost disk has made that impossible. */
   protected bootstrap(): boolean {
     const { schedule, knobs, checks } = this.environment;
     const founders = this.hosts.slice(0, knobs.founders.length);

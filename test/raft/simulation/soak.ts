@@ -1,7 +1,7 @@
 /**
- * Runs many seeds: `npm run trial -- soak --from A --to B [--ledger FILE]`. Finished ranges are stored in the ledger, so
- * that a soak can be stopped and continued. One seed in a hundred runs twice and must give the same transcript.
- * Exit code 1 if an invariant was broken.
+ * Runs many seeds: `npm run trial -- soak --from A --to B [--ledger FILE]`. The ledger records finished
+ * ranges, so an interrupted soak test can be resumed. Every hundredth seed runs twice and must produce the
+ * same transcript. Exits with status 1 if an invariant was violated.
  */
 import { createHash } from "node:crypto";
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
@@ -18,7 +18,7 @@ interface Piece {
   readonly figures: Figures;
   readonly violations: readonly number[];
   readonly twice: number;
-  /** Digest of all transcripts; it changes with the behaviour of core or simulation. */
+  /** A digest of all transcripts, which changes whenever the core or the simulation behaves differently. */
   readonly digest: string;
 }
 

@@ -1,11 +1,11 @@
 /**
- * The state machine of the simulation: registers with write, compare-and-set and read. Clients repeat operations
- * without an answer, so a command has the number of its operation and takes effect only once.
+ * The simulation's state machine: a set of registers that support write, compare-and-set and read. Clients
+ * retry when they get no response, so commands are deduplicated by operation ID.
  */
 import type { Entry } from "../../../src/raft/index.ts";
 
 export interface Command {
-  /** Unique. Also the value to be written, so that all writes are different. */
+  /** A unique ID. It doubles as the value to write, so that every write is distinguishable. */
   readonly operation: number;
   readonly key: number;
   /** The expected value of a compare-and-set; absent for a write. */
@@ -43,7 +43,7 @@ export class Machine {
     if (effective) this.#values.set(key, operation);
   }
 
-  /** `0` before the first write. */
+  /** Returns a register's value, which is 0 before the first write. */
   read(key: number): number {
     return this.#values.get(key) ?? 0;
   }

@@ -1,13 +1,13 @@
 /**
- * The events of a run as a hash, and optionally as text. Two runs of one seed must have the same hash: the core
- * must depend only on its inputs.
+ * Records a run's events as a hash, and optionally as text. The core must be deterministic, so two runs with
+ * the same seed must produce the same hash.
  */
 import type { Message } from "../../../src/raft/index.ts";
 import type { Command } from "./state-machine.ts";
 
 export class Transcript {
   #hash = 0x811c9dc5;
-  /** `undefined` unless recording. */
+  /** The text of the transcript, or `undefined` if recording is off. */
   readonly lines: string[] | undefined;
 
   constructor(recording: boolean) {
@@ -18,7 +18,7 @@ export class Transcript {
     return (this.#hash >>> 0).toString(16).padStart(8, "0");
   }
 
-  /** `text` is called only while recording. */
+  /** Adds an event to the transcript. `text` is evaluated only if recording is on. */
   note(now: number, kind: number, who: number, text: () => string): void {
     this.fold(now * 1024);
     this.fold(kind * 64 + who);
@@ -55,7 +55,7 @@ export class Transcript {
   }
 }
 
-/** The important lines, without sent messages, heartbeats and refusals. */
+/** Shortens a transcript by removing routine lines, such as sends, heartbeats and rejections. */
 export function essential(lines: readonly string[]): readonly string[] {
   return lines.filter((line) => !(SENT.test(line) || GOES_ON.test(line)));
 }
@@ -64,7 +64,7 @@ const SENT = /^ *[\d.]+ {2}\S+ → /;
 const GOES_ON =
   /→ .*(heartbeat|pre-vote-re|refused$)|writes are durable|refuses: |refused$|bootstrap says wait|^ *[\d.]+ {2}r[67]\./;
 
-/** A message as one short line. */
+/** Formats a message as one short line. */
 export function describe(message: Message<unknown>): string {
   const head = `${message.from} → ${message.to}  ${message.type}`;
   switch (message.type) {

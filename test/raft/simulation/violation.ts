@@ -1,8 +1,8 @@
 /** A broken invariant. */
 export class Violation extends Error {
-  /** The same text for every violation of this invariant. */
+  /** Identifies the invariant. Unlike the message, it is the same for every violation of it. */
   readonly invariant: string;
-  /** Replicas whose events explain the violation; empty for all. */
+  /** The replicas whose events are relevant to the violation. An empty list means all of them. */
   readonly concerned: readonly string[];
 
   constructor(invariant: string, detail: string, concerned: readonly string[] = []) {
