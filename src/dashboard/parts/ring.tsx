@@ -47,7 +47,7 @@ export function ReplicaList({ overview }: { readonly overview: Overview }) {
   return (
     <ul class="replica-list">
       {overview.replicas.map((replica) => (
-        <li key={replica.node_id} class={replica.node_id === leader ? "is the leader" : undefined}>
+        <li key={replica.node_id} class={replica.node_id === leader ? "leads" : undefined}>
           <strong>
             <span class="hidden">coordinator-</span>
             {replicaNumber(replica.node_id)}

@@ -171,7 +171,7 @@ export function ReplicaTable({ overview }: { readonly overview: Overview }) {
           ))}
         </tbody>
       </table>
-      <ul class="legend log-strip-legend">
+      <ul class="legend">
         <li class="checkpoint">In the checkpoint</li>
         <li class="committed">Committed</li>
         <li class="uncommitted">Not committed yet</li>

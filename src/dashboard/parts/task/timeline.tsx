@@ -52,7 +52,7 @@ function RowText({
   const { text, entry, worker_id, error, open } = row;
   const isProving = open === true && worker_id !== undefined;
   return (
-    <span class="text">
+    <span>
       {worker_id !== undefined && (
         <>
           <a href={href("provers", worker_id)}>{worker_id}</a>{" "}
