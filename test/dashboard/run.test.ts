@@ -1,6 +1,8 @@
 import { expect, test } from "vitest";
 import type { TaskStatus } from "../../src/api/tasks.ts";
+import { progressSegments } from "../../src/dashboard/model/tasks/filter.ts";
 import { countRun, timeLeft } from "../../src/dashboard/model/tasks/run.ts";
+import { statusesIn } from "../../src/state-machine/task-status.ts";
 
 const task = (task_id: string, status: TaskStatus, minute?: number) => ({
   task_id,
@@ -43,4 +45,9 @@ test("the time left ignores a cached task from days ago, and is unknown while th
   const part = await countRun(reader().read, 3, undefined);
   expect([part.whole, timeLeft(part)]).toEqual([false, undefined]);
   expect((await countRun(reader().read, 3, part)).whole).toBe(false);
+});
+
+test("the progress bar shows finished tasks before open ones", () => {
+  expect(progressSegments.slice(0, -3).flatMap(({ statuses }) => statuses)).toEqual(statusesIn("ended"));
+  expect(progressSegments.slice(-3).map(({ title }) => title)).toEqual(["Proving", "Blocked", "Waiting"]);
 });

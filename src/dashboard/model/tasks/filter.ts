@@ -47,6 +47,9 @@ export const tabs: readonly Tab[] = [
   ...statusesIn("ended").map((status) => ({ title: endings[status].title, statuses: [status] })),
 ];
 
+/** The segments of a run's progress bar. Finished statuses come first, so that it fills from the left. */
+export const progressSegments: readonly Tab[] = [...tabs.slice(4), ...tabs.slice(1, 4).reverse()];
+
 /** Returns whether a tab is selected. A filter with several statuses can select more than one tab. */
 export function isChosen({ statuses }: Tab, { status }: Filter): boolean {
   const wanted: readonly string[] = status?.split(",") ?? [];

@@ -5,7 +5,7 @@ import { overview } from "../../live/overview.ts";
 import { type Query, useQuery } from "../../live/query.ts";
 import { client } from "../../live/session.ts";
 import { count, plural, roughDuration } from "../../model/format.ts";
-import { tabs } from "../../model/tasks/filter.ts";
+import { progressSegments } from "../../model/tasks/filter.ts";
 import { countRun, type Run, repairOf, timeLeft } from "../../model/tasks/run.ts";
 import { Button, Failure, Panel } from "../basics.tsx";
 import { StatusIcon, toneOf } from "../status.tsx";
@@ -14,9 +14,6 @@ import { linkTo } from "./filters.tsx";
 const PAGE = 500;
 /** One search reads at most this many pages. */
 const PAGES = 20;
-
-/** Finished statuses come first, so that the bar fills from the left. */
-const parts = [...tabs.slice(3), ...tabs.slice(1, 3).reverse()];
 
 export function RunProgress({ tag }: { readonly tag: string }) {
   const search = useRef({ pages: PAGES, isAsked: true });
@@ -36,7 +33,7 @@ export function RunProgress({ tag }: { readonly tag: string }) {
   };
   const { value: run, error, stale } = query.answer.value;
   if (run === undefined || (run.total === 0 && run.whole)) return null;
-  const shares = parts
+  const shares = progressSegments
     .map(({ title, statuses }) => ({
       title,
       statuses,
