@@ -1,7 +1,7 @@
 /**
  * The costs of the disk store. Linux only.
  *
- *   node bench/disk-store.ts add OTHER [--mb 600]   processor time of `circuits add` on `troika start`, beside the checkout OTHER
+ *   node bench/disk-store.ts add OTHER [--mb 600]   CPU time of `circuits add` on `troika start`, beside the checkout OTHER
  *   node bench/disk-store.ts memory [--mb 5000]     memory of a host while one file goes in and out
  *
  * `--runs N` repeats the measurement on new clusters, and gives the median with its range.

@@ -114,7 +114,7 @@ try {
 
 console.log(`acknowledged: ${found.events} events, ${found.operations} operations, ${found.tasks} tasks`);
 console.log(
-  `${found.repeats} repeats had the first answer; ${found.reads} reads and ${found.raced} operations on registers were checked`,
+  `${found.repeats} retries returned the original response; ${found.reads} reads and ${found.raced} operations on registers were checked`,
 );
 console.log(
   `streams and handlers: ${REPLICAS.length + 1} of each, resumed ${found.resumed} and ${found.handler_crashes} times of their own accord`,
@@ -123,7 +123,7 @@ console.log(
   `proved and verified: ${proofs?.submitted() ?? 0} tasks; answers that asked for another try ${JSON.stringify(found.again)}`,
 );
 problems.push(...found.broken);
-console.log(`promises that were not kept: ${problems.length}`);
+console.log(`guarantee violations: ${problems.length}`);
 for (const problem of problems.slice(0, 20)) console.log(`problem: ${problem}`);
 const slow = ["stop", "isolate"].flatMap((kind) => figures[kind] ?? []).filter((ms) => ms >= 1000).length;
 if (slow > 0) console.log(`${slow} rounds of stop or isolate took a second or more`);

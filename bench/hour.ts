@@ -311,7 +311,7 @@ console.log(
   `acknowledged: ${found.events} events, ${found.operations} operations, ${found.tasks} tasks; ${proofs.submitted()} more were really proved`,
 );
 console.log(
-  `${found.repeats} repeats had the first answer; ${found.reads} reads and ${found.raced} operations in races were checked`,
+  `${found.repeats} retries returned the original response; ${found.reads} reads and ${found.raced} operations in races were checked`,
 );
 for (const kind of ["stop", "isolate", "reset", "degrade", "kill"]) {
   const times = failures.filter((failure) => failure.kind === kind).map(({ recovery_ms }) => recovery_ms);
@@ -333,6 +333,6 @@ for (const [name, grown] of [
   console.log(`${name}: last quarter against the second ${grown.toFixed(2)}`);
   if (minutes >= JUDGED_MINUTES && !(grown <= FLAT)) problems.push(`${name} grew by ${grown.toFixed(2)}`);
 }
-console.log(`promises that were not kept: ${problems.length}`);
+console.log(`guarantee violations: ${problems.length}`);
 for (const problem of problems.slice(0, 20)) console.log(`problem: ${problem.slice(0, 2_000)}`);
 process.exitCode = problems.length > 0 ? 1 : 0;

@@ -43,7 +43,7 @@ try {
   }
   for (const [name, field, better] of [
     ["submissions a second, stored to variable", "per_second", "higher"],
-    ["processor time of a submission, stored to variable", "processor_ms", "lower"],
+    ["CPU time of a submission, stored to variable", "processor_ms", "lower"],
   ] as const) {
     const samples = pairs.map(({ stored, variable }) => stored[field] / variable[field]);
     console.log(lineOf({ name, unit: "times", better, samples }));

@@ -31,7 +31,7 @@ for (let round = 1; round <= Number(flags.rounds); round++) {
     const { gap_ms, events, operations, tasks, reads } = found;
     broken += found.broken.length;
     console.log(
-      `round ${round}: longest time without an acknowledged write ${gap_ms.toFixed(0)} ms; ${events} events, ${operations} operations, ${tasks} tasks, ${reads} reads; promises that were not kept: ${found.broken.length}`,
+      `round ${round}: longest time without an acknowledged write ${gap_ms.toFixed(0)} ms; ${events} events, ${operations} operations, ${tasks} tasks, ${reads} reads; guarantee violations: ${found.broken.length}`,
     );
     for (const problem of found.broken.slice(0, 5)) console.log(`problem: ${problem}`);
   } finally {

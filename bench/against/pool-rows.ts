@@ -45,7 +45,7 @@ function proving(
           const amount = processorMs(pool.pid) - before;
           return [
             figure,
-            { name: `${figure.name}: processor time`, unit: "ms", better: "lower", amount, per: tasks },
+            { name: `${figure.name}: CPU time`, unit: "ms", better: "lower", amount, per: tasks },
           ];
         },
         async close() {

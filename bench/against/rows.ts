@@ -86,7 +86,7 @@ function load(
           const ms = processorMs(cluster.pid) - before;
           return [
             { name: title, unit: "/s", better: "higher", amount: count, per: seconds },
-            { name: `${title}: processor time`, unit: "ms", better: "lower", amount: ms, per: count },
+            { name: `${title}: CPU time`, unit: "ms", better: "lower", amount: ms, per: count },
           ];
         },
         async close() {
@@ -128,7 +128,7 @@ const life: Row = {
         const name = "whole lives of tasks";
         return [
           { name, unit: "/s", better: "higher", amount: lives, per: lives_seconds },
-          { name: `${name}: processor time`, unit: "ms", better: "lower", amount: ms, per: lives },
+          { name: `${name}: CPU time`, unit: "ms", better: "lower", amount: ms, per: lives },
           { name: "rows written per task", unit: "", better: "lower", amount: rows, per: lives },
         ];
       },
@@ -160,7 +160,7 @@ function verified(name: string, title: string, bad_every?: number): Row {
           const ms = processorMs(cluster.pid) - before;
           return [
             { name: title, unit: "/s", better: "higher", amount: valid, per: seconds },
-            { name: `${title}: processor time`, unit: "ms", better: "lower", amount: ms, per: valid },
+            { name: `${title}: CPU time`, unit: "ms", better: "lower", amount: ms, per: valid },
           ];
         },
         async close() {

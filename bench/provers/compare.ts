@@ -205,7 +205,7 @@ export async function measureMemory(blocks: number): Promise<void> {
   const peaks = { memory, "memory with a wrong witness": status("VmHWM") - before };
   await close();
   const name = `SHA-256, ${blocks} blocks, key of ${Math.round(statSync(job.files?.zkey ?? "").size / 1e6)} MB`;
-  console.log(lineOf({ name: `${name}: processor time`, unit: "ms", better: "lower", samples }));
+  console.log(lineOf({ name: `${name}: CPU time`, unit: "ms", better: "lower", samples }));
   for (const [what, mb] of Object.entries(peaks))
     console.log(lineOf({ name: `${name}: ${what}`, unit: "MB", better: "lower", samples: [mb] }));
 }

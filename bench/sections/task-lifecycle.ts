@@ -46,9 +46,9 @@ export const life: Section = {
       });
     const of = (side: "ours" | "theirs", field: keyof Round) => rounds.map((round) => round[side][field]);
     const ratios = rounds.map(({ ours, theirs }) => ours.per_second / theirs.per_second);
-    const name = "whole life of a task, provers that do nothing";
-    const against = "whole life of a task, against the queue in PostgreSQL";
-    const cost = "processor time of such a task";
+    const name = "task lifecycle, provers that do nothing";
+    const against = "task lifecycle, against the queue in PostgreSQL";
+    const cost = "CPU time of such a task";
     return [
       { name, unit: "/s", better: "higher", samples: of("ours", "per_second") },
       {

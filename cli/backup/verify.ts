@@ -75,7 +75,7 @@ async function verdictOf(folder: string, check: typeof flawOf): Promise<Verdict>
     return { folder, state, summary: `${counts}, ${origin}.`, files };
   }
   const checking = async () => withExport(exportPathIn(folder), judge);
-  return orProblem("The check stopped there", checking()).catch((error: unknown) => {
+  return orProblem("The rest of this backup wasn't checked", checking()).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
     return { folder, state: "flawed", summary: error.message, files: [] };
   });

@@ -91,7 +91,7 @@ export async function tryCircuit(
   const input = { ...submission.input, ...(receiver && { [receiver.name]: context }) };
   const expected = elementNames(signals).map((name, i) => ({ name, value: public_inputs[i] ?? null }));
   // Check that estimation works on these files, because a pool runs it before accepting the circuit's tasks.
-  await reading("A file of the circuit", () => estimateOf(files, { rapidsnark: false, built_in: true }));
+  await reading("A circuit file", () => estimateOf(files, { rapidsnark: false, built_in: true }));
   const logging = { log_file: join(candidate.scratch, "circuit.log"), original_wasm: true };
   const threads = startThreads(1);
   try {
@@ -107,7 +107,7 @@ export async function tryCircuit(
         task_files: { witness },
       }),
     );
-    if (proved.type !== "proved") throw new Error(`a thread answered ${proved.type}`);
+    if (proved.type !== "proved") throw new Error(`a thread returned ${proved.type}`);
     const verdict = registeredVerifier(definition)(result.statement, proved);
     if (!verdict.valid) throw failed(witness === undefined ? MISMATCH : verdict.reason);
     return {

@@ -79,7 +79,7 @@ export function startCommand(command: Command): void {
         (name) => command.getOptionValueSource(name) === "cli" && !FLAGS_OF_A_REPLICA.includes(name),
       );
       if (other !== undefined)
-        throw new UsageProblem(`--${other} is for a whole cluster, not for ${replica}.`);
+        throw new UsageProblem(`--${other} applies to the entire cluster, not to ${replica}.`);
       return setFault("start", replica, flags);
     });
 }

@@ -39,7 +39,7 @@ Description=Backup of Troika
 Wants=network-online.target
 After=troika.service network-online.target local-fs.target remote-fs.target
 ${NEVER_GIVE_UP}
-# No command of the service can check this, because ReadWritePaths makes the folder a mount point for them.
+# The service can't check this itself, because ReadWritePaths makes the directory look like a mount point.
 AssertPathIsMountPoint=${mount.replaceAll("%", "%%")}
 
 [Service]

@@ -21,7 +21,7 @@ const programs = {
     return parts
       .sort((a, b) => a.from - b.from)
       .reduce((left, right) => {
-        if (left.to !== right.from) throw new Error("the ranges do not adjoin");
+        if (left.to !== right.from) throw new Error("the ranges aren't adjacent");
         return { from: left.from, to: right.to, sum: left.sum + right.sum };
       });
   },

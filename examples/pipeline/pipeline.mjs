@@ -38,4 +38,4 @@ console.log(`proof by ${proof.worker_id}: digest ${proof.public_inputs[0]}, veri
 
 // Delete the witness, because it contains all the private inputs.
 await client.tasks.delete(first.task_id);
-console.log("the task of the witness is deleted");
+console.log("deleted the witness task");

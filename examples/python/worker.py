@@ -51,7 +51,7 @@ def factorize(attempt: Attempt):
     """
     n = attempt.lease["input"].get("n")
     if not isinstance(n, int) or n < 2 or "files" in attempt.lease:
-        raise InputError("the task must have a whole number n from 2 on, and no files")
+        raise InputError("the task must have an integer n of at least 2, and no files")
     factors, divisor = [], 2
     while divisor * divisor <= n:
         if attempt.stop.is_set():

@@ -36,7 +36,7 @@ async def collect() -> None:
                 db.execute("UPDATE proofs SET status = ?, result = ? WHERE id = ?", (status, result, ended.id))
         except Exception:
             # `wait_many` already retries through outages. This handles errors such as a revoked token or a full disk.
-            logging.exception("collecting has failed, and starts again")
+            logging.exception("collecting results failed; retrying")
             await asyncio.sleep(5)
 
 

@@ -130,7 +130,7 @@ function OtherVersion() {
   if (version === undefined || version === VERSION) return null;
   return (
     <p class="banner busy">
-      <strong>Troika {version} runs now.</strong>{" "}
+      <strong>The cluster is now running Troika {version}.</strong>{" "}
       <button type="button" class="link" onClick={() => location.reload()}>
         Reload this page
       </button>

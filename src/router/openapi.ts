@@ -309,7 +309,7 @@ export function openApi(routes: readonly Route[]): Json {
           type: "http",
           scheme: "bearer",
           description:
-            "A token from the `TROIKA_TOKENS` secret. If that isn't set, requests to a loopback host need no token, and all others are rejected.",
+            "A token stored in the cluster or listed in `TROIKA_TOKENS`. If that setting is missing, requests to a loopback host need no token, and all others are rejected.",
         },
       },
     },

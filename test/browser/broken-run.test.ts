@@ -91,7 +91,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
     await page.goto("/dashboard#/tasks?status=failed&tag=night");
     await page.getByRole("link", { name: /^block-4\.bin [0-9a-f]{8}…/ }).waitFor();
     await page.goto(`/dashboard#/tasks/${last}`);
-    await page.getByText(`First cause: ${SHOWN}`).waitFor();
+    await page.getByText(`Root cause: ${SHOWN}`).waitFor();
     await page.locator(".step", { hasText: SHOWN }).click();
     await page.locator("h1", { hasText: SHOWN }).waitFor();
     expect(await page.locator("main img").count()).toBe(0);

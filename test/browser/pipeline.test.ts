@@ -78,7 +78,7 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
     return page.evaluate("document.documentElement.scrollWidth - innerWidth");
   }
 
-  test("seven tasks show their statuses and the first cause, whose retry reopens them", async () => {
+  test("seven tasks show their statuses and the root cause, whose retry reopens them", async () => {
     const { root, failed } = await tree(4, 2);
     await page.goto(`/dashboard#/tasks/${root}`);
     const statuses = () => page.locator(".step .status").allTextContents();

@@ -67,7 +67,7 @@ test.each([
   [["strat"], "Unknown command 'strat'. Did you mean start?"],
   [["circuits", "remvoe", "age"], "Unknown command 'remvoe'. Did you mean remove?"],
   [["start", "--frsh"], "Unknown option '--frsh'. Did you mean --fresh?"],
-  [["start", "coordinator-2", "--fresh"], "--fresh is for a whole cluster, not for coordinator-2."],
+  [["start", "coordinator-2", "--fresh"], "--fresh applies to the entire cluster, not to coordinator-2."],
   [["start", "--replicas", "2"], '--replicas is "2", but it must be 1, 3, 5 or 7.'],
   [["start", "--port", "80x"], '--port is "80x", but it must be a whole number from 1 to 65500.'],
   [["start", "--port", "70000"], '--port is "70000", but it must be a whole number from 1 to 65500.'],

@@ -157,7 +157,7 @@ export function createProver({
         signal: signal ?? over.signal,
         beforeSnarkjs,
       }) ?? run(order, signal, beforeSnarkjs));
-      if (answer.type !== "proved") throw new Error(`a thread answered ${answer.type}`);
+      if (answer.type !== "proved") throw new Error(`a thread returned ${answer.type}`);
       const { proof, public_inputs, duration_ms } = answer;
       return { proof, public_inputs, duration_ms };
     },

@@ -28,7 +28,7 @@ const attempts: Readonly<Record<Exclude<AttemptOutcome, TaskStatus>, Appearance>
   "worker-lost": { word: "Lost", icon: "cross", tone: "failed" },
   missing: { word: "Lost", icon: "cross", tone: "failed" },
   released: { word: "Released", icon: "back", tone: "muted" },
-  superseded: { word: "Overtaken", icon: "stop", tone: "muted" },
+  superseded: { word: "Superseded", icon: "stop", tone: "muted" },
 };
 
 const others: Readonly<Record<string, Appearance>> = {

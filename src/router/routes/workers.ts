@@ -51,7 +51,7 @@ export const workerRoutes: readonly Route[] = [
     summary: "Register a worker",
     description:
       "Registering with a new `boot_id` replaces the previous process and releases its leases. A `worker_id` that was registered with another token is rejected.\n\n" +
-      "The worker receives tasks for a circuit only if its `vk_hash` matches the cluster's and its `capabilities` include the proof system. Groth16 on BN254 and the zkVMs need no capability. The response lists the accepted circuits, and reports the others in `warnings`.",
+      "The worker receives tasks for a circuit only if its `vk_hash` matches the cluster's and its `capabilities` include the proof system. Groth16 on BN254, `sp1` and `risc0` need no capability. The response lists the accepted circuits, and reports the others in `warnings`.",
     body: registration,
     responses: {
       201: { description: "The worker is new.", body: registered },

@@ -63,7 +63,9 @@ fn own_files(job: &Job) -> Result<Option<SP1Stdin>, Failure> {
     let [stdin, data] = ["stdin", "data"].map(|name| job.files().join(name));
     match (stdin.try_exists()?, data.try_exists()?) {
         (true, false) => exact_bincode().deserialize::<SP1Stdin>(&fs::read(stdin)?).map(Some).map_err(|_| {
-            Failure::no_proof("the file stdin is not exactly one SP1Stdin in bincode: name a file of plain bytes data")
+            Failure::no_proof(
+                "the file stdin is not exactly one SP1Stdin in bincode: to pass raw bytes, name the file `data`",
+            )
         }),
         (false, true) => {
             let mut stdin = SP1Stdin::new();

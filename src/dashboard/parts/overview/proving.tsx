@@ -19,7 +19,9 @@ function Task({ task }: { readonly task: TaskView }) {
   return (
     <li>
       <strong title={`Circuit ${circuit}`}>{circuit}</strong> <TaskLink of={task} />
-      <span class="muted">{hasBegun(task) ? <Age of={started_at} words={runningTime} /> : "not begun"}</span>
+      <span class="muted">
+        {hasBegun(task) ? <Age of={started_at} words={runningTime} /> : "not started"}
+      </span>
       {worker_id !== undefined && (
         <small>
           by <a href={href("provers", worker_id)}>{worker_id}</a>

@@ -102,7 +102,7 @@ function Folded(props: {
           aria-expanded={unfolded.value}
           onClick={() => (unfolded.value = !unfolded.value)}
         >
-          {unfolded.value ? "Fold" : "Show all"}
+          {unfolded.value ? "Collapse" : "Show all"}
         </button>
       </header>
       <Counts steps={steps} />
@@ -146,7 +146,7 @@ function FirstCause({ found: { steps, first_cause } }: { readonly found: Found }
   const followers = steps.filter(({ failed_parent }) => failed_parent === task_id).length;
   return (
     <p class="note failed">
-      <strong>First cause:</strong> <TaskLink of={step} /> of {circuit} ended as{" "}
+      <strong>Root cause:</strong> <TaskLink of={step} /> of {circuit} ended as{" "}
       {statusWord(status).toLowerCase()}
       {followers > 0 && `, and ${plural(followers, "task")} failed with it. Retrying it reopens them`}.{" "}
       <span class="error-text">{first_cause?.error}</span>
