@@ -12,7 +12,7 @@ function sentence(env: Record<string, unknown>): string {
 }
 
 describe("configuration", () => {
-  it("has the balanced defaults where nothing is set", () => {
+  it("defaults to the balanced profile when nothing is set", () => {
     expect(parseConfiguration({})).toMatchObject({
       cluster_id: "troika",
       replicas: 3,
@@ -42,7 +42,7 @@ describe("configuration", () => {
     expect(parseConfiguration({})).not.toHaveProperty("event_retention");
   });
 
-  it("gives a local cluster fast elections and a readable log, although it reads the deployment's variables", () => {
+  it("uses fast elections and text logs in a local cluster, overriding the deployment's settings", () => {
     const deployed = { PROFILE: "cloudflare", LOG_FORMAT: "json" };
     expect(parseConfiguration(deployed)).toMatchObject({ heartbeat_ms: 250, log_format: "json" });
     expect(parseConfiguration({ ...deployed, LOCAL_PORT_BASE: "8090" })).toMatchObject({
@@ -51,13 +51,13 @@ describe("configuration", () => {
     });
   });
 
-  it("still reads the old name of a variable, and the new name counts where both are set", () => {
+  it("accepts a setting's old name, and prefers the new name if both are set", () => {
     expect(parseConfiguration({ LOYALTY_MS: "250" }).leader_stickiness_ms).toBe(250);
     const both = { LOYALTY_MS: "250", LEADER_STICKINESS_MS: "200" };
     expect(parseConfiguration(both).leader_stickiness_ms).toBe(200);
   });
 
-  it("takes the knobs of a profile, and a variable before its profile", () => {
+  it("applies a profile's values, and lets an explicit setting override them", () => {
     expect(parseConfiguration({ PROFILE: "latency" })).toMatchObject({
       partition_detection_ms: 1000,
       recovery_retry_ms: 100,
@@ -72,19 +72,19 @@ describe("configuration", () => {
     });
   });
 
-  it("accepts every profile as it stands", () => {
+  it("accepts every profile without further settings", () => {
     for (const PROFILE of ["latency", "balanced", "throughput", "geo", "cloudflare"]) {
       expect(parseConfiguration({ PROFILE }).profile).toBe(PROFILE);
     }
   });
 
-  it("treats an empty variable as not set and ignores what is no variable", () => {
+  it("treats an empty setting as unset and ignores unrelated environment entries", () => {
     expect(parseConfiguration({ PROFILE: "", FAULTS: "", REPLICA: { get() {} }, PATH: "/bin" })).toEqual(
       parseConfiguration({}),
     );
   });
 
-  it("names the founding replicas after their number", () => {
+  it("numbers the initial replicas from 1 to REPLICAS", () => {
     expect(replicaNames(parseConfiguration({ REPLICAS: "5" }))).toEqual([
       "coordinator-1",
       "coordinator-2",
@@ -109,7 +109,7 @@ describe("configuration", () => {
     expect(configuration.local_port_base).toBe(8090);
   });
 
-  it("parses the variables of one environment once", () => {
+  it("caches the parsed configuration per environment object", () => {
     const env = { REPLICAS: "1" };
     expect(parseConfiguration(env)).toBe(parseConfiguration(env));
   });
@@ -150,11 +150,11 @@ describe("configuration", () => {
       { CLUSTER_ID: "a/b" },
       'CLUSTER_ID is "a/b", but it must be 1 to 64 letters, digits, dashes or underscores.',
     ],
-  ])("refuses %j in one sentence", (env, text) => {
+  ])("rejects %j with a one-sentence message", (env, text) => {
     expect(sentence(env)).toBe(text);
   });
 
-  it("does not show the value of a secret that it refuses", () => {
+  it("keeps an invalid secret out of the error message", () => {
     const text = sentence({ TROIKA_TOKENS: '[{"name":"x","role":"root","sha256":"hush"}]' });
     expect(text).toContain("TROIKA_TOKENS");
     expect(text).not.toContain("hush");

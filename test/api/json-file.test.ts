@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { parseJson } from "../../src/api/json-file.ts";
 
 test.each(['{"a":"é𝔽"}', '\uFEFF{"a":"é𝔽"}\r\n', '{"a":"é𝔽"}\0\0\n'])(
-  "%j is read in each encoding",
+  "parses %j as a string, UTF-8 and UTF-16",
   (text) => {
     for (const source of [
       text,
@@ -16,7 +16,7 @@ test.each(['{"a":"é𝔽"}', '\uFEFF{"a":"é𝔽"}\r\n', '{"a":"é𝔽"}\0\0\n']
 );
 
 test.each(["secret", '{"a":secret}', '["secret",]', '{"a":"secret"', Buffer.from('"secreté"', "latin1")])(
-  "the error for %s quotes nothing",
+  "the parse error for %s doesn't leak the file's contents",
   (source) => {
     expect(() => parseJson(source)).toThrow(/^(?!.*ecret)/);
   },
@@ -28,6 +28,6 @@ test.each([
   ["[[ ], -1, true,\n None]", "Unexpected character at position 17 (line 2 column 2)"],
   ["[1, ]", "Unexpected character at position 4 "],
   ["secret", "Unexpected character at position 0 "],
-])("the error for %j has the position", (text, message) => {
+])("the parse error for %j includes the position", (text, message) => {
   expect(() => parseJson(text)).toThrow(message);
 });

@@ -10,13 +10,13 @@ describe("a log line", () => {
     );
   });
 
-  it("leaves out what is undefined", () => {
+  it("omits undefined fields", () => {
     expect(logLine({ replica: "coordinator-1", request_id: undefined, term: undefined }, 0)).toBe(
       "time=1970-01-01T00:00:00.000Z level=info replica=coordinator-1",
     );
   });
 
-  it("stays one line with any value", () => {
+  it("escapes newlines and quotes in values", () => {
     const line = logLine({ replica: "router", path: 'a b\n level=error "x"' }, 0);
     expect(line).not.toContain("\n");
     expect(line).toContain('path="a b\\n level=error \\"x\\""');

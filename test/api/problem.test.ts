@@ -3,8 +3,8 @@ import { problem, problemBody, problemCodes, problemReply, problemStatus } from 
 
 const request = { instance: "/events", request_id: "r-1" };
 
-describe("a problem", () => {
-  it("has the fields of RFC 9457, those of the contract, and those of older clients, in this order", () => {
+describe("a problem response", () => {
+  it("lists the RFC 9457 fields, then Troika's own, then those for older clients", () => {
     const body = problemBody(
       problem("no-leader", "there is no leader", { extra: { log_index: null } }),
       request,
@@ -26,7 +26,7 @@ describe("a problem", () => {
     });
   });
 
-  it("says Retry-After with every 503, in whole seconds, at least one", () => {
+  it("sets Retry-After on a 503, rounded up to at least one whole second", () => {
     const seconds = (ms?: number) =>
       problemReply(problem("overloaded", "busy", ms === undefined ? {} : { retry_after_ms: ms }), request)
         .headers["retry-after"];
@@ -46,7 +46,7 @@ describe("a problem", () => {
     }
   });
 
-  it("is retryable exactly where repeating may help", () => {
+  it("is marked retryable only for codes where a retry may help", () => {
     const retryable = problemCodes.filter((code) => problemBody(problem(code, ""), request).retryable);
     expect(retryable.toSorted()).toEqual([
       "change-in-progress",

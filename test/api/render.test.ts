@@ -43,8 +43,8 @@ const completed: TaskView = {
   error: "oops",
 };
 
-describe("a task from outside", () => {
-  it("shows its fields in the contract's order and leaves out what it has not got", () => {
+describe("a task in an API response", () => {
+  it("lists its fields in the specified order and omits unset ones", () => {
     expect(Object.keys(renderTask(pending))).toEqual([
       "task_id",
       "status",
@@ -78,7 +78,7 @@ describe("a task from outside", () => {
     expect(JSON.stringify(renderTask(completed)).match(/"status":/g)).toHaveLength(1);
   });
 
-  it("gives times in RFC 3339 with milliseconds", () => {
+  it("formats times as RFC 3339 with milliseconds", () => {
     expect(renderTask(completed)).toMatchObject({
       created_at: "2026-01-02T03:04:05.006Z",
       started_at: "2026-01-02T03:04:05.016Z",
@@ -86,7 +86,7 @@ describe("a task from outside", () => {
     });
   });
 
-  it("has attempts with the numbers of their grants", () => {
+  it("renders an attempt with its number, worker, times and outcome", () => {
     const [, second] = completed.history;
     expect.assert(second !== undefined);
     expect(renderAttempt(second)).toEqual({

@@ -14,8 +14,8 @@ function errors(schema: z.ZodType, value: unknown): readonly (readonly [pointer:
   return (result.problem.errors ?? []).map(({ pointer, detail }) => [pointer, detail]);
 }
 
-describe("what is wrong with a request", () => {
-  it("is said field by field, each sentence naming its field", () => {
+describe("validating an invalid request", () => {
+  it("reports one message per invalid field, starting with the field's name", () => {
     expect(
       errors(registration, { worker_id: "a b", max_concurrent_tasks: 0, circuits: [{ name: 1 }] }),
     ).toEqual([
@@ -81,11 +81,11 @@ describe("what is wrong with a request", () => {
       { event: { Critical: { ScoreUpdate: { player_id: 1, score: "high", timestamp: 1 } } } },
       "event.Critical.ScoreUpdate.score must be a number, not a string",
     ],
-  ] as const)("for %#: %j", (schema, value, detail) => {
+  ] as const)("reports the expected message for case %#: %j", (schema, value, detail) => {
     expect(errors(schema, value).map(([, text]) => text)).toContain(detail);
   });
 
-  it("keeps the sentences that a circuit's own schema makes", () => {
+  it("preserves the messages from a circuit's own schema", () => {
     const merkle = circuits.get("merkle");
     expect.assert(merkle !== undefined);
     const [first] = errors(merkle.input, { leaves: ["01", "0x123..."] });
@@ -93,7 +93,7 @@ describe("what is wrong with a request", () => {
     expect(first?.[1]).toMatch(/^leaves\[1\] .*dots stand for digits/);
   });
 
-  it("is said of labels without looking at a million of them", () => {
+  it("reports too many labels as a single error without checking each one", () => {
     const worker = { worker_id: "w", boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
     const many = Object.fromEntries(Array.from({ length: 400_000 }, (_, at) => [`k${at}`, 0]));
     expect(errors(registration, { ...worker, labels: many })).toEqual([
@@ -108,7 +108,7 @@ describe("what is wrong with a request", () => {
     expect(errors(registration, { ...worker, labels: { zone: "a" } })).toEqual([]);
   });
 
-  it("is one sentence where there is too much of it for the stack", () => {
+  it("reports a single error if the body is nested deeply enough to overflow the stack", () => {
     const list: z.ZodType = z.lazy(() => z.array(list));
     let deep: unknown = [];
     for (let depth = 0; depth < 100_000; depth++) deep = [deep];
@@ -117,13 +117,13 @@ describe("what is wrong with a request", () => {
     ]);
   });
 
-  it("is bounded in number", () => {
+  it("reports at most 20 errors", () => {
     const leases = Array.from({ length: 200 }, () => ({}));
     expect(errors(heartbeat, { boot_id: "b", leases })).toHaveLength(20);
   });
 });
 
-describe("what is right with a request", () => {
+describe("validating a valid request", () => {
   it("accepts events of known kinds with further fields, and events of unknown kinds", () => {
     for (const event of [
       { Critical: { PlayerJoin: { player_id: 7, name: "Ada", timestamp: 1, team: "red" } } },
@@ -142,7 +142,7 @@ describe("what is right with a request", () => {
     );
   });
 
-  it("takes a proof of any shape: that is for the verifier to judge", () => {
+  it("accepts a proof of any shape, leaving it to the verifier", () => {
     for (const proof of [null, 5, "x", [], {}]) {
       expect(errors(completion, { worker_id: "w", proof, public_inputs: null })).toEqual([]);
     }

@@ -1,4 +1,7 @@
-/** The table of failovers: every combination of a state, a fault, its victim and the first request after it. */
+/**
+ * Defines the failover test matrix. Each cell combines a profile, a cluster state, a fault, the replica that
+ * fails (the victim), and the first request after the fault.
+ */
 
 import { Random } from "../raft/simulation/random.ts";
 
@@ -16,11 +19,15 @@ export const DIMENSIONS = {
     "storage hangs",
   ],
   /**
-   * On hosts, `connected` means that the pool and the waiting clients use the victim's host. On Cloudflare it means that each request
-   * meets a new router, which asks the follower first.
+   * The replica that fails. On hosts, `connected` means that the pool and the waiting clients use the
+   * victim's host. On Cloudflare, it means that each request reaches a fresh router, which tries the follower
+   * first.
    */
   victim: ["leader", "follower", "connected leader", "connected follower"],
-  /** With `due`, there is no request while a delay and a deadline come due. With `monitoring`, there is none for the whole bound. */
+  /**
+   * What happens first after the fault. With `due`, no request is sent until a task's delay and another's
+   * deadline have passed. With `monitoring`, none is sent for the entire allowed recovery time.
+   */
   first: ["write", "read", "pull", "completion", "due", "monitoring"],
 } as const;
 
@@ -28,12 +35,12 @@ export type Cell = CellOf<typeof DIMENSIONS>;
 
 export const IDLE_STATES: readonly Cell["state"][] = ["idle", "sockets", "waits"];
 
-/** A completion needs a lease, and a group with a lease is not idle. */
+/** Rules out impossible cells: a completion needs a lease, and a cluster with a lease is never idle. */
 function isMeaningful({ state, first }: Cell): boolean {
   return first !== "completion" || !IDLE_STATES.includes(state);
 }
 
-/** One value of each dimension. */
+/** A cell of a test matrix, which has one value for each dimension. */
 export type CellOf<Given extends Readonly<Record<string, readonly string[]>>> = {
   readonly [Name in keyof Given]: Given[Name][number];
 };
@@ -60,9 +67,12 @@ export function pairsOf(cell: Cell): readonly string[] {
   return values.flatMap((one, at) => values.slice(at + 1).map((other) => `${one} & ${other}`));
 }
 
-/** Few cells that have every pair of values between them. Each next one is the first that adds the most pairs. */
+/**
+ * Returns a small set of cells that covers every pair of values, by greedily picking the cell that adds the
+ * most uncovered pairs.
+ */
 export function pairwiseCells(): readonly Cell[] {
-  // In their own order, the first values would fill every place that adds no pair.
+  // Shuffle the cells. Otherwise ties would always favor the first value of each dimension.
   const random = new Random(1);
   const cells = allCells()
     .map((cell) => ({ cell, pairs: pairsOf(cell), order: random.next() }))

@@ -1,12 +1,13 @@
 /**
- * The operator's cells of the table of failovers, in virtual time. By default only the named ones run. `CELLS` is a regular expression
- * for the titles to run instead, each of which begins with "operator": `npm run trial -- failover` runs all.
+ * Runs the failover matrix for operator commands in virtual time. By default, only the selected cases below
+ * run. To run others, set `CELLS` to a regular expression that matches their titles, which all start with
+ * "operator". `npm run trial -- failover` runs every cell.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { titleOf } from "./cells.ts";
 import { World } from "./world.ts";
 
-// The client is loaded after the sockets of the world.
+// Import dynamically, so that the client loads after the fake WebSocket has been installed.
 const { variablesOf, FOLLOWER } = await import("./promises.ts");
 const { operate, operatorCells } = await import("./operator.ts");
 
@@ -19,7 +20,7 @@ afterEach(({ task }) => {
   if (task.result?.state === "fail") console.log(world?.group.logs.join("\n"));
 });
 
-/** Runs a cell, and returns the cluster's answer to the command. */
+/** Runs a cell and returns the command's outcome: "accepted" or an error code. */
 async function answerIn(title: string): Promise<string> {
   const cell = byTitle.get(title);
   if (cell === undefined) throw new Error(`there is no cell "${title}"`);
@@ -32,33 +33,33 @@ async function answerIn(title: string): Promise<string> {
   return answer;
 }
 
-describe.runIf(CELLS)("the group can write after the command:", () => {
+describe.runIf(CELLS)("the cluster still accepts writes after the command:", () => {
   const titles = [...byTitle.keys()].filter((title) => CELLS && new RegExp(CELLS).test(title));
   test.each(titles)("%s", async (title) => void (await answerIn(title)));
 });
 
-describe.skipIf(CELLS)("in particular", () => {
+describe.skipIf(CELLS)("selected cases", () => {
   const answers = async (cell: string, answer: string) =>
     expect(await answerIn(`operator, ${cell}`)).toBe(answer);
 
-  test("an idle group with a dead follower refuses to remove the living one", () =>
+  test("an idle cluster with a dead follower refuses to remove the healthy one", () =>
     answers("balanced, idle, killed, follower, three voters, remove third", "removal-unsafe"));
-  test("an idle group with a frozen follower refuses to remove its leader", () =>
+  test("an idle cluster with a frozen follower refuses to remove its leader", () =>
     answers("cloudflare, sockets, frozen, follower, with a learner, remove leader", "removal-unsafe"));
-  test("a follower that answers and cannot store does not count", () =>
+  test("a responsive follower whose storage hangs doesn't make a removal safe", () =>
     answers("cloudflare, idle, storage hangs, follower, three voters, remove third", "removal-unsafe"));
-  test("an idle group refuses to promote a dead learner", () =>
+  test("an idle cluster refuses to promote a frozen learner", () =>
     answers("balanced, idle, frozen, learner, with a learner, promote", "learner-behind"));
   test("a learner is promoted while a follower is cut off", () =>
     answers("balanced, waits, cut from all, follower, with a learner, promote", "accepted"));
-  test("a leader that is cut off is removed", () =>
+  test("a partitioned leader can be removed", () =>
     answers("balanced, busy, cut from replicas, leader, three voters, remove leader", "accepted"));
-  test("a replica is added while the leader cannot call", () =>
+  test("a replica can be added while the leader's outgoing connections are blocked", () =>
     answers("balanced, restarted, cut outgoing, leader, three voters, add", "accepted"));
-  test("the leadership moves while a follower cannot be called", () =>
+  test("leadership can be transferred while a follower's incoming connections are blocked", () =>
     answers("balanced, proof, cut incoming, follower, with a learner, transfer", "accepted"));
-  test("a repeated transfer avoids a follower that cannot ask for votes", () =>
+  test("a retried leadership transfer avoids a follower that can't request votes", () =>
     answers("balanced, idle, cut outgoing, follower, with a learner, transfer", "accepted"));
-  test("a backup is whole although the leader dies during a snapshot", () =>
+  test("a backup is complete even if the leader dies during a snapshot", () =>
     answers("balanced, snapshot, killed, leader, with a learner, backup", "accepted"));
 });

@@ -1,7 +1,7 @@
 /**
- * The operator's part of the table of failovers: a command that is given right after one replica has failed, before any other has
- * noticed. One failure always leaves a group that can write. So the invariant is that the group can still write after the command,
- * whether it was accepted or refused.
+ * The failover matrix for operator commands. Each command is issued right after one replica fails, before the
+ * others have noticed. A single failure never stops the cluster from accepting writes, so it must still
+ * accept them afterward, whether the command succeeded or was rejected.
  */
 import { pause } from "../../src/client/channel.ts";
 import { type Client, ClientError, createClient } from "../../src/client/index.ts";
@@ -15,7 +15,7 @@ const OPERATOR_DIMENSIONS = {
   fault: DIMENSIONS.fault,
   victim: ["leader", "follower", "learner"],
   members: ["three voters", "with a learner"],
-  /** The third voter never fails. */
+  /** The operator's command. "third" is the voter that is never the victim. */
   action: ["add", "promote", "remove leader", "remove follower", "remove third", "transfer", "backup"],
 } as const;
 
@@ -31,13 +31,15 @@ export function operatorCells(): readonly OperatorCell[] {
   );
 }
 
-/** Whether the command needs the failed replica, so that the cluster may refuse it for good. */
+/** Whether the command depends on the failed replica, in which case the cluster may keep rejecting it. */
 function needsVictim({ victim, action }: OperatorCell): boolean {
   if (action === "promote") return victim === "learner";
   return action.startsWith("remove") && victim !== "learner" && action !== `remove ${victim}`;
 }
 
-/** Gives the command once. Returns what is wrong although the cluster has reported success. */
+/**
+ * Issues the command once. Returns an error message if the cluster reported success but the result is wrong.
+ */
 async function command({ cluster }: Client, { action }: OperatorCell): Promise<string | undefined> {
   if (action === "backup") {
     const lines: string[] = [];
@@ -51,7 +53,7 @@ async function command({ cluster }: Client, { action }: OperatorCell): Promise<s
   return undefined;
 }
 
-/** Returns the promises that were broken, and the cluster's last answer to the command. */
+/** Runs a cell. Returns the guarantees that were violated and the cluster's last response to the command. */
 export async function operate(
   cell: OperatorCell,
   stage: Stage,
@@ -81,7 +83,7 @@ export async function operate(
     stage.fail(REPLICAS[victim], fault);
     const until = Date.now() + recovery;
     await attempt();
-    // The operator repeats a command that the remaining replicas can carry out.
+    // Retry like an operator would, provided that the remaining replicas can execute the command.
     while (answer !== "accepted" && !needsVictim(cell)) {
       const isLast = Date.now() > until;
       await pause(1_000, undefined);

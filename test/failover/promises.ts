@@ -1,6 +1,6 @@
 /**
- * What users are promised when one replica fails. The same checks run in virtual time and on real hosts: they use only the client, the
- * pool and HTTP.
+ * Checks the guarantees that users get when one replica fails. The checks use only the client, the pool and
+ * HTTP, so they can run both in virtual time and on real hosts.
  */
 import { pause } from "../../src/client/channel.ts";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -9,13 +9,19 @@ import { createPoolWorker } from "../../worker-sim/pool/worker/worker.ts";
 import type { Prover } from "../../worker-sim/contract/prover.ts";
 import { type Cell, IDLE_STATES } from "./cells.ts";
 
-/** In milliseconds from the fault. Cloudflare's election timeout is 3.3 times that of `balanced`, but a request has no more time there. */
+/**
+ * Time limits in milliseconds, measured from the fault. The `cloudflare` profile's election timeout is 3.3
+ * times that of `balanced`, so recovery may take longer, but a request has the same limit.
+ */
 export const BOUNDS = {
   balanced: { request: 5_000, recovery: 15_000, metrics: 2_000 },
   cloudflare: { request: 5_000, recovery: 50_000, metrics: 2_000 },
 };
 
-/** A lease ends after two such periods without a heartbeat, and the long proof lasts longer than that. */
+/**
+ * The lease period. A lease expires after two periods without a heartbeat, and the long proof runs longer
+ * than that.
+ */
 const LEASE_MS = 6_000;
 
 export function variablesOf({ state }: Pick<Cell, "state">): Readonly<Record<string, string>> {
@@ -27,27 +33,33 @@ export function variablesOf({ state }: Pick<Cell, "state">): Readonly<Record<str
   };
 }
 
-/** Routers that know no leader ask the follower first. */
+/**
+ * The replicas' roles. The follower is coordinator-1, so a router that doesn't know the leader tries it
+ * first.
+ */
 export const [FOLLOWER, LEADER, THIRD] = ["coordinator-1", "coordinator-2", "coordinator-3"];
 const NAMES = [FOLLOWER, LEADER, THIRD];
-/** The group becomes idle before then. */
+/**
+ * When the delay and deadline of a `due` cell elapse. This is long enough for the cluster to become idle
+ * first.
+ */
 const DUE_AFTER_MS = 9_000;
 
 export interface Stage {
   readonly fetch: typeof fetch;
-  /** The address of the router beside a replica. */
+  /** Returns the URL of the router on the given replica's host. */
   urlOf(name: string): string;
   fail(victim: string, fault: Cell["fault"]): void;
   /** Kills all replicas and starts them again. */
   restart(): Promise<void> | void;
-  /** How large a snapshot must be to last until the fault. */
+  /** How large a snapshot must be for its download to still be running when the fault occurs. */
   readonly snapshotBytes: number;
-  /** Resolves when {@link FOLLOWER} downloads a snapshot. */
+  /** Resolves when {@link FOLLOWER} starts downloading a snapshot. */
   snapshotBegun(): Promise<void>;
 }
 
 export class Scenario {
-  /** The promises that were broken, each as `kind: detail`. */
+  /** The guarantees that were violated, each formatted as `kind: detail`. */
   readonly broken: string[] = [];
   readonly #cell: Cell;
   readonly #stage: Stage;
@@ -92,7 +104,7 @@ export class Scenario {
     const { state, first } = this.#cell;
     const setUp = this.#client(THIRD, 60_000);
     if ((await setUp.cluster.get()).leader !== LEADER) await setUp.cluster.transferLeadership(LEADER);
-    // Each router learns who leads.
+    // Write through each router, so that they all know the leader.
     for (const name of NAMES) await this.#client(name).events.append(this.#event());
     const firstRequest = await this.#prepareRequest(setUp);
     const due_at = Date.now() + DUE_AFTER_MS;
@@ -158,7 +170,7 @@ export class Scenario {
     while (!(await holds())) await this.#pause(pause_ms);
   }
 
-  /** Notes a broken promise unless `promise` resolves in time. */
+  /** Records a violated guarantee unless `promise` resolves in time. */
   async #within(
     kind: string,
     bound_ms: number,
@@ -174,7 +186,7 @@ export class Scenario {
     return createClient({ url: this.#stage.urlOf(name), fetch: this.#stage.fetch, retry_for_ms });
   }
 
-  /** A client that knows all addresses, and begins with that of this replica. */
+  /** Creates a client that knows every host's address and tries the given replica's first. */
   #allHosts(name: string): Client {
     const urls = [...new Set([name, this.#victim, ...NAMES].map((one) => this.#stage.urlOf(one)))];
     return createClient({ urls, fetch: this.#stage.fetch });
@@ -197,7 +209,7 @@ export class Scenario {
     return (await client.tasks.submit(noop.name, body, this.#options)).task_id;
   }
 
-  /** The requests of `troika submit`, with the failed host as its first address. */
+  /** Sends the same requests as `troika submit`, trying the failed host first. */
   async #submitAsCommand(): Promise<string> {
     const client = this.#allHosts(this.#victim);
     await client.circuits.get(noop.name, this.#options);
@@ -262,7 +274,10 @@ export class Scenario {
     await this.#within("long proof", 60_000, delivered());
   }
 
-  /** Each promise resolves when its client has learnt that the task has ended. */
+  /**
+   * Starts a task wait, an event stream and a long poll. Each promise resolves when its client learns that
+   * the task has finished.
+   */
   #startWaits(task_id: string): Record<string, Promise<unknown>> {
     const options = { ...this.#options, include: "system" } as const;
     const isEnd = (event: unknown) => /task\.(cancelled|expired)/.test(JSON.stringify(event));
@@ -309,7 +324,10 @@ export class Scenario {
     if (profile === "cloudflare" && first !== "due") await this.#pause(11_000);
   }
 
-  /** An autoscaler reads the metrics. The delay ends together with the deadline, which is easier to see there. */
+  /**
+   * Polls the metrics, as an autoscaler would, until the task with the deadline has expired. The other task's
+   * delay elapses at the same time, but the expiry is easier to detect in the metrics.
+   */
   #untilExpired(): Promise<void> {
     const client = this.#client(THIRD, 0);
     const isSeen = async () =>
@@ -327,9 +345,11 @@ export class Scenario {
     const bound = () => this.#pause(failed_at + BOUNDS.balanced.recovery - Date.now());
     if (first === "monitoring") await bound();
     const isCut = fault.startsWith("cut") && fault !== "cut from all";
-    // A replica that answers all calls and gets all entries is not silent. Cloudflare starts a killed one again.
+    // Monitoring needn't flag a replica that still responds to calls and receives entries, or a killed one
+    // that Cloudflare restarts.
     const works = fault === "cut outgoing" || (profile === "cloudflare" && fault === "killed");
-    // On Cloudflare nothing calls a leader but routers, and an idle group makes no call and no write that could fail.
+    // Some faults go unnoticed on Cloudflare: only routers call a leader, and an idle cluster makes no calls
+    // or writes that could fail.
     const isUnused =
       (fault === "cut incoming" && victim.endsWith("leader")) ||
       (first === "monitoring" && IDLE_STATES.includes(state) && (isCut || fault === "storage hangs"));
@@ -346,7 +366,10 @@ export class Scenario {
       );
   }
 
-  /** The conditions of TroikaReplicaUnreachable, TroikaPartition and TroikaReplicaSilent. */
+  /**
+   * Evaluates the TroikaReplicaUnreachable, TroikaPartition and TroikaReplicaSilent alerts, and returns a
+   * violation if none fires for the victim.
+   */
   async #alertsMiss(): Promise<readonly string[]> {
     const scrapes = NAMES.map(async (name) => {
       const response = await this.#get(name, `/replicas/${name}/metrics`);
@@ -360,7 +383,10 @@ export class Scenario {
     return fires ? [] : ["alerts: none names the replica"];
   }
 
-  /** `troika cluster --check` names each replica whose own health is not `healthy`. */
+  /**
+   * Returns a violation if `troika cluster --check` would miss the victim. That command lists each replica
+   * that doesn't report itself as `healthy`.
+   */
   async #commandMisses(): Promise<readonly string[]> {
     const health = await this.#client(THIRD, 0).health(this.#victim).catch(ignore);
     return health?.status === "healthy" ? ["cluster --check: the replica counts as healthy"] : [];

@@ -1,4 +1,4 @@
-/** WebSockets and the rest of what clients and pools need from their runtime, in virtual time. */
+/** Virtual-time fakes for WebSockets and the other runtime APIs that clients and pools need. */
 import { vi } from "vitest";
 
 vi.mock("node:timers/promises", async () => {
@@ -8,11 +8,11 @@ vi.mock("node:timers/promises", async () => {
   };
 });
 
-/** The end of a socket that a replica holds. */
+/** The replica's end of a fake WebSocket. */
 export class ServerSocket {
   readyState = 1;
   pinged_at: Date | undefined;
-  /** Passes a message to the client, or undefined for the end. */
+  /** Delivers a message to the client. Undefined means that the socket has closed. */
   toClient: (text: string | undefined) => void = (text) => void this.early.push(text);
   readonly early: (string | undefined)[] = [];
   #attachment: unknown;
@@ -35,7 +35,10 @@ export class ServerSocket {
   }
 }
 
-/** The client takes `WebSocket` from the globals when it is loaded, so this class outlives each world. */
+/**
+ * The client's end of a fake WebSocket. The client module captures the global `WebSocket` when it loads, so
+ * all `World` instances share this class, and each replaces `connect`.
+ */
 export class ClientSocket extends EventTarget {
   static readonly OPEN = 1;
   static connect: (url: string, socket: ClientSocket) => void = () => {};
@@ -70,7 +73,7 @@ Object.assign(globalThis, {
     readonly 0 = new ServerSocket();
     readonly 1 = this[0];
   },
-  // Node has no responses with the status 101.
+  // Node's Response constructor rejects status 101.
   Response: new Proxy(Response, {
     construct: (Real, [body, init]) =>
       init?.status === 101
@@ -82,7 +85,10 @@ Object.assign(globalThis, {
   }),
 });
 
-/** Completes the timers of virtual time to those of Node, until the mocks are restored. */
+/**
+ * Adds the Node features that the virtual timers are missing, such as `unref` and `setInterval`, until the
+ * mocks are restored.
+ */
 export function stubNodeTimers(): void {
   const [set, clear] = [setTimeout, clearTimeout];
   const unref = function (this: object) {

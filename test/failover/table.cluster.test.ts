@@ -1,9 +1,10 @@
 /**
- * The table of failovers in virtual time. By default it runs cells that have every pair of values. `CELLS` is a regular expression for
- * the titles of the cells to run instead: `npm run trial -- failover` runs all.
+ * Runs the failover matrix in virtual time. By default, it runs a subset of cells that covers every pair of
+ * values. To run others, set `CELLS` to a regular expression that matches their titles.
+ * `npm run trial -- failover` runs every cell.
  *
- * It proves what the real replicas, routers, client and pool do about a failure. That workerd and a real network fail as world.ts
- * says is shown by test/hosts/failover.test.ts.
+ * The replicas, routers, client and pool are real, but the failures are simulated.
+ * test/hosts/failover.test.ts checks that workerd and a real network fail the way world.ts assumes.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { NAMES } from "../replica/harness.ts";
@@ -11,7 +12,7 @@ import type { Call } from "../replica/platform.ts";
 import { allCells, pairsOf, pairwiseCells, titleOf } from "./cells.ts";
 import { LEARNER, NEWCOMER, World } from "./world.ts";
 
-// The client is loaded after the sockets of the world.
+// Import dynamically, so that the client loads after the fake WebSocket has been installed.
 const { Scenario, variablesOf, FOLLOWER } = await import("./promises.ts");
 const { createClient } = await import("../../src/client/index.ts");
 
@@ -36,32 +37,35 @@ async function keeps(title: string): Promise<void> {
   expect(scenario.broken, scenario.broken.join("; ")).toEqual([]);
 }
 
-test("the default cells have every pair of values", () => {
+test("the default cells cover every pair of values", () => {
   expect(new Set(pairwiseCells().flatMap(pairsOf))).toEqual(new Set(allCells().flatMap(pairsOf)));
 });
 
-/** Pairs of values do not make sure of these cells. Each needs a part of the product that few others need. */
-describe.skipIf(CELLS)("in particular", () => {
-  test("an idle group replaces a frozen leader", () => keeps("balanced, idle, frozen, leader, write"));
-  test("clients leave a frozen host", () => keeps("balanced, waits, frozen, connected leader, write"));
-  test("a stream leaves a frozen replica", () => keeps("balanced, waits, frozen, leader, read"));
-  test("a pool leaves a frozen host", () => keeps("balanced, sockets, frozen, connected leader, write"));
-  test("clients leave an idle host that is cut off", () =>
+/** Pairwise coverage may miss these cells, and each exercises code that few other cells reach. */
+describe.skipIf(CELLS)("selected cases", () => {
+  test("an idle cluster replaces a frozen leader", () => keeps("balanced, idle, frozen, leader, write"));
+  test("clients fail over from a frozen host", () =>
+    keeps("balanced, waits, frozen, connected leader, write"));
+  test("an event stream fails over from a frozen replica", () =>
+    keeps("balanced, waits, frozen, leader, read"));
+  test("a pool fails over from a frozen host", () =>
+    keeps("balanced, sockets, frozen, connected leader, write"));
+  test("clients fail over from an idle host that is partitioned", () =>
     keeps("balanced, waits, cut from replicas, connected leader, write"));
-  test("an alert names an idle host that is cut off", () =>
+  test("an alert fires for an idle host that is partitioned", () =>
     keeps("balanced, idle, cut from replicas, follower, monitoring"));
-  test("a leader that nobody can call hands over", () =>
+  test("a leader whose incoming connections are blocked transfers leadership", () =>
     keeps("balanced, busy, cut incoming, leader, write"));
-  test("a new leader's snapshot replaces the silent one's", () =>
+  test("a snapshot download switches to the new leader when the old one freezes", () =>
     keeps("balanced, snapshot, frozen, leader, write"));
-  test("an idle host finds that its storage hangs", () =>
+  test("an idle host detects that its storage is hanging", () =>
     keeps("balanced, idle, storage hangs, leader, monitoring"));
-  test("a pool leaves a leader that slept through its partition", () =>
+  test("a pool fails over from a leader that was partitioned while idle", () =>
     keeps("cloudflare, sockets, cut from replicas, connected leader, write"));
   test("reading the metrics makes up for a lost alarm", () => keeps("cloudflare, idle, frozen, leader, due"));
 });
 
-test.each(cells.map(titleOf))("keeps every promise: %s", keeps);
+test.each(cells.map(titleOf))("meets every failover guarantee: %s", keeps);
 
 describe.for(["balanced", "cloudflare"] as const)("without a failure, with the profile %s,", (profile) => {
   async function idleWithClients(): Promise<World> {
@@ -78,9 +82,9 @@ describe.for(["balanced", "cloudflare"] as const)("without a failure, with the p
     return started;
   }
 
-  test("an idle group with a socket and a stream stays idle, and on Cloudflare gets no call", async () => {
+  test("an idle cluster with an open socket and stream stays idle, and receives no calls on Cloudflare", async () => {
     const { logs, platform, time } = (await idleWithClients()).group;
-    // The router reports its counts once.
+    // Wait for the router's one-time report of its request counters.
     await time.pass(10_000);
     const [lines, calls] = [logs.length, platform.invocations.length];
     await time.pass(120_000);
@@ -88,7 +92,7 @@ describe.for(["balanced", "cloudflare"] as const)("without a failure, with the p
     if (profile === "cloudflare") expect(platform.invocations.length).toBe(calls);
   });
 
-  test("an idle leader that needs 1.8 s for a write stays the leader", async () => {
+  test("an idle leader keeps its leadership when a write takes 1.8 s", async () => {
     const started = await idleWithClients();
     const { time, leader, seen } = started.group;
     const client = createClient({ url: started.urlOf(NAMES[0]), fetch: started.fetch, retry_for_ms: 0 });
@@ -101,7 +105,7 @@ describe.for(["balanced", "cloudflare"] as const)("without a failure, with the p
   });
 });
 
-test.for(["stopped", "silent"])("a host whose peers are %s goes on answering stale reads", async (peers) => {
+test.for(["stopped", "silent"])("a host whose peers are %s keeps serving stale reads", async (peers) => {
   const started = await World.start("balanced", { FAULTS: "on" });
   world = started;
   const { time, leader } = started.group;
@@ -119,7 +123,7 @@ test.for(["stopped", "silent"])("a host whose peers are %s goes on answering sta
   }
 });
 
-test("two voters go on serving a long poll while the third and a learner are down", async () => {
+test("two voters keep serving a long poll while the third and a learner are down", async () => {
   const started = await World.start("balanced", { FAULTS: "on" });
   world = started;
   const { time, leader } = started.group;
@@ -147,16 +151,16 @@ describe("/readyz of an idle cluster counts only voters:", () => {
     return (await time.outcome(started.fetch(`${url}/readyz`))).status;
   }
 
-  test("it is ready without one voter and a learner", async () => {
+  test("it returns 200 while one voter and a learner are down", async () => {
     expect(await statusWithout([LEARNER], [NAMES[0], LEARNER])).toBe(200);
   });
 
-  test("two learners do not make up for two voters", async () => {
+  test("it returns 503 while two voters are down, even with two healthy learners", async () => {
     expect(await statusWithout([LEARNER, NEWCOMER], [NAMES[0], NAMES[1]])).toBe(503);
   });
 });
 
-test("/health of an idle cluster on Cloudflare fails while only its leader answers", async () => {
+test("/health of an idle cluster on Cloudflare fails while only the leader responds", async () => {
   const started = await World.start("cloudflare", {});
   world = started;
   const { time, leader, followers } = started.group;
@@ -167,7 +171,7 @@ test("/health of an idle cluster on Cloudflare fails while only its leader answe
   expect(await health()).toBe(503);
 });
 
-test("the reset of a replica that does not answer is not confirmed", async () => {
+test("resetting a dead replica fails with replica-unreachable", async () => {
   const started = await World.start("balanced", { FAULTS: "on" });
   world = started;
   const { time, leader, followers } = started.group;
@@ -177,8 +181,11 @@ test("the reset of a replica that does not answer is not confirmed", async () =>
   await expect(reset).rejects.toMatchObject({ code: "replica-unreachable" });
 });
 
-describe("followers that answer their leader and cannot call it", () => {
-  /** The number of failed handovers, which take two terms each, in a minute of writes, while only the followers' calls that `passes` names arrive. */
+describe("followers that respond to the leader but can't connect to it", () => {
+  /**
+   * Writes for a minute while dropping every follower call that `passes` rejects. Returns the number of
+   * failed leadership transfers, each of which uses two terms.
+   */
   async function handoversWhile(passes: (call: Call, leader: string) => boolean): Promise<number> {
     const started = await World.start("balanced", {});
     world = started;
@@ -191,7 +198,7 @@ describe("followers that answer their leader and cannot call it", () => {
     return (seen.term - term) / 2;
   }
 
-  test("get no leadership if they can call no replica", async () => {
+  test("aren't offered leadership if they can't connect to any replica", async () => {
     expect(await handoversWhile(() => false)).toBe(0);
   });
 
@@ -202,7 +209,7 @@ describe("followers that answer their leader and cannot call it", () => {
   });
 });
 
-test("on Cloudflare a request leaves a silent leader within the platform's six calls", async () => {
+test("on Cloudflare, a request fails over from a frozen leader within the limit of six concurrent calls", async () => {
   const started = await World.start("cloudflare", {});
   world = started;
   const { time, leader } = started.group;

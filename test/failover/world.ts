@@ -1,6 +1,7 @@
 /**
- * Real replicas, routers and clients in virtual time, with a network between them that can fail. A cut loses packets: no side is told,
- * and whoever waits must notice by itself. Only a process that is killed resets its connections.
+ * Runs real replicas, routers and clients in virtual time over a simulated network. A partition ("cut")
+ * silently drops packets, so the waiting side has to detect it. Connections are reset only when a process is
+ * killed.
  */
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import { Group, NAMES } from "../replica/harness.ts";
@@ -15,7 +16,7 @@ type Transport = ReturnType<RouterOptions["transport"]>;
 export const [LEARNER, NEWCOMER] = ["coordinator-4", "coordinator-5"];
 
 const CLIENT = "client";
-/** The routers of Cloudflare, which do not fail with a replica. */
+/** The network name of Cloudflare's routers, which keep running when a replica fails. */
 const EDGE = "edge";
 const LATENCY_MS = 1;
 const FOR_GOOD_MS = 1e9;
@@ -27,7 +28,7 @@ let routers = 0;
 interface Connection {
   /** Runs `arrive` at the other end, unless the packet is lost. */
   carry(arrive: () => void): void;
-  /** Like the promise, after it has travelled. Rejects when the connection is reset. */
+  /** Delivers the promise's outcome across the connection. Rejects if the connection is reset. */
   bring<Value>(value: Promise<Value>): Promise<Value>;
   onReset(run: () => void): () => void;
 }
@@ -35,11 +36,11 @@ interface Connection {
 export class World {
   readonly group: Group;
   readonly onHosts: boolean;
-  /** Whether each request meets a router that knows no leader. */
+  /** Whether each request reaches a fresh router that doesn't know the leader. */
   newRouters = false;
   /** Whether sockets can be opened. */
   upgrades = true;
-  /** On Cloudflare: the most calls to replicas that one request has had open or queued. */
+  /** The peak number of open or queued replica calls for a single request. Tracked only on Cloudflare. */
   mostCallsOfRequest = 0;
   readonly #variables: Readonly<Record<string, string>>;
   readonly #routers = new Map<string, Record<string, unknown>>();
@@ -68,7 +69,7 @@ export class World {
     return new World(await Group.founded({ variables, ...rules }), onHosts, variables);
   }
 
-  /** The address at which a client reaches the router beside this replica. */
+  /** Returns the URL of the router on the given replica's host. */
   urlOf(name: string): string {
     return `http://localhost:${this.onHosts ? 1 + NAMES.indexOf(name as never) : 4}`;
   }
@@ -79,7 +80,7 @@ export class World {
       const began = time.now;
       platform.flushLate_ms = ({ name }) => {
         if (name !== victim) return 0;
-        // The process of a host has one thread, which waits in the write.
+        // A host's process is single-threaded, so a hanging write freezes all of it.
         if (this.onHosts) this.fail(victim, "frozen");
         return STORAGE_RESET_MS;
       };
@@ -96,9 +97,13 @@ export class World {
     if (fault === "frozen" || this.#refuses(victim)) time.stall(FOR_GOOD_MS, victim);
   }
 
-  /** This world as the stage of a scenario, in which `follower` is the replica that downloads a snapshot. */
+  /**
+   * Adapts this world to the `Stage` interface that scenarios use. `follower` is the replica that downloads a
+   * snapshot.
+   */
   stageFor({ state }: Pick<Cell, "state">, follower: string): Stage {
-    // The pool of a busy cluster is behind a proxy that knows no sockets, so it waits in long polls.
+    // In the busy state, simulate a proxy without WebSocket support, so that the pool falls back to long
+    // polling.
     this.upgrades = state !== "busy";
     return {
       fetch: this.fetch,
@@ -162,7 +167,7 @@ export class World {
   }
 
   #open(from: string, to: string): Connection {
-    // A replica that is stalled takes nothing in. The machine of a killed one still resets connections.
+    // A stalled replica receives nothing. If it was killed, though, its machine still resets connections.
     const carry = (arrive: () => void): void =>
       this.group.time.arrive(
         LATENCY_MS,
@@ -192,7 +197,10 @@ export class World {
     return { carry, bring, onReset };
   }
 
-  /** The pieces of an event stream travel like answers. Other bodies arrive with their headers. */
+  /**
+   * Sends each chunk of an event stream over the simulated connection. Other bodies arrive together with
+   * their headers.
+   */
   #streamed(
     response: Response,
     connection: Connection,
@@ -217,7 +225,7 @@ export class World {
   }
 
   #route(host: string, request: Request): Promise<Response> {
-    // The routers of one process share what they know by the cluster's id, so each gets an id of its own.
+    // Routers in one process share their caches by cluster ID, so give each a unique ID to isolate them.
     const env = (this.newRouters ? undefined : this.#routers.get(host)) ?? {
       ...this.#variables,
       CLUSTER_ID: `router-${++routers}`,
@@ -236,7 +244,7 @@ export class World {
 
   #transport(host: string): Transport {
     const { platform } = this.group;
-    // Each request gets a transport of its own, so this is Cloudflare's limit for one request.
+    // Each request has its own transport, so this models Cloudflare's per-request connection limit.
     const connections = new Connections();
     const call = <Value>(connection: Connection, run: () => Promise<Value>, signal?: AbortSignal) => {
       const travel = async () => {
@@ -282,7 +290,8 @@ export class World {
       if (platform.accepted.get(name)?.includes(server as never))
         platform.socketClosed(name, server as never).catch(() => {});
     };
-    // The output gate holds messages back, but not the platform's own answers to pings.
+    // The output gate delays messages until writes are flushed. The platform's automatic replies to pings
+    // bypass it.
     server.toClient = (text) =>
       void platform.instance(name).flushed.then(
         () => toClient(text),

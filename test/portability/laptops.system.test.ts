@@ -1,4 +1,7 @@
-/** The main commands on simulated laptops. The kernel, workerd and the shell's tools are still this machine's. */
+/**
+ * Runs the main commands on simulated macOS, WSL and Windows. The kernel, workerd and shell tools are still
+ * those of the test machine.
+ */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -95,7 +98,7 @@ test.runIf(hasCompiler)(
 );
 
 test("on native Windows, start recommends WSL", async () => {
-  // Libraries must load for the real platform.
+  // Load the libraries before faking the platform, because they need to see the real one.
   await import("../../cli/local-cluster/start.ts");
   const flags = ["--state", temporaryDirectory(), "--port", String(await freeClusterPort())];
   const platform = vi.spyOn(process, "platform", "get").mockReturnValue("win32");

@@ -10,7 +10,7 @@ import { describe, expect, test } from "vitest";
 
 const SOURCE = new URL("../../src/", import.meta.url);
 
-/** What may differ between two runs, or between two runtimes. */
+/** APIs whose behavior may differ between runs or between runtimes. */
 const IMPURE = [
   /\bDate\.now\b/,
   /\bDate\(\s*\)/,
@@ -29,7 +29,10 @@ function impurities(source: string): readonly string[] {
   return IMPURE.flatMap((pattern) => pattern.exec(code)?.[0] ?? []);
 }
 
-/** What `file` imports from outside the folder that its path begins in, types included. */
+/**
+ * Returns the imports, including type imports, that point outside the directory being checked. `file` is
+ * relative to that directory.
+ */
 function foreignImports(source: string, file: string): readonly string[] {
   const named = source.matchAll(/\b(?:from|import)\s*\(?\s*["']([^"']+)["']/g);
   return Array.from(named, ([, name = ""]) => name).filter(
@@ -57,7 +60,7 @@ describe.each(["raft", "state-machine"])("src/%s", (folder) => {
     for (const entry of entries) expect(entry).toMatch(/^(?:[a-z-]+\/)*[a-z-]+(?:\.ts)?$/);
   });
 
-  test("imports nothing from outside its folder", () => {
+  test("imports nothing from outside its directory", () => {
     for (const [place, source] of sources.entries()) {
       expect(foreignImports(source, files[place] ?? ""), `${folder}/${files[place]}`).toEqual([]);
     }
@@ -70,7 +73,7 @@ describe.each(["raft", "state-machine"])("src/%s", (folder) => {
   });
 });
 
-test("the leader's code for worker liveness gets the time as an argument too", () => {
+test("the leader's worker liveness code is also pure", () => {
   const source = readFileSync(new URL("replica/leader/worker-liveness.ts", SOURCE), "utf8");
   expect(impurities(source)).toEqual([]);
 });

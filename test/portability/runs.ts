@@ -1,11 +1,14 @@
 /**
- * What is run in every runtime: whole simulated groups, and the hashes of what they did. Bundled by
- * itself for a page, and with the default export as a Worker.
+ * The workload that we compare across runtimes: it simulates Raft groups and hashes what they did. It is
+ * bundled both as a browser script and, through its default export, as a Worker.
  */
 import { scenarioOf } from "../raft/simulation/scenario.ts";
 import { simulate } from "../raft/simulation/simulation.ts";
 
-/** A rolling hash for each seed from 1 on, over everything that the replicas sent, wrote and applied. */
+/**
+ * Simulates seeds 1 to `seeds`. For each, returns a rolling hash of everything that the replicas sent, wrote
+ * and applied.
+ */
 export function hashesOf(seeds: number): readonly string[] {
   return Array.from({ length: seeds }, (_, place) => {
     const { hash, violation } = simulate(scenarioOf(place + 1));

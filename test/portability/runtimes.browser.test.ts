@@ -1,6 +1,6 @@
 /**
- * The core runs in Node, in workerd and in a browser alike: simulated groups leave the same transcripts
- * in all three, hash by hash. It proves nothing about how fast they are.
+ * Checks that the core behaves identically in Node, workerd and a browser, by comparing the transcript hashes
+ * of simulated Raft groups. Performance isn't tested.
  */
 import { expect, test } from "vitest";
 import { browserMissing, launchBrowser } from "../browser/browser.ts";

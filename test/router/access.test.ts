@@ -1,6 +1,7 @@
 /**
- * Which tokens may call which route. The expected answers are the table "Who may do what" of the manual. The routes of its rows are
- * listed by hand on purpose: a new route or a changed role fails here until it has a row.
+ * Checks which tokens may call each route against the manual's "Who may do what" table. The routes for each
+ * row are deliberately listed by hand, so that a new route or a changed role fails this test until it is
+ * documented.
  */
 import { readFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
@@ -117,7 +118,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The statements of a route that each text of the last column stands for. */
+/** Maps each value in the table's "limited token" column to the `limit` values that a route may declare. */
 const LIMITS: Readonly<Record<string, readonly (string | undefined)[]>> = {
   yes: ["unaffected", "lease"],
   no: ["refused", "totals", undefined],
@@ -144,7 +145,9 @@ const nameOf = ({ method, path }: (typeof routes)[number]) => `${method} ${path}
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** The replicas confirm an empty table of tokens. The clock stands still, so one confirmation lasts. */
+/**
+ * The fake replicas confirm an empty token table. Freeze the clock so that the confirmation never expires.
+ */
 beforeAll(() => void vi.useFakeTimers({ toFake: ["Date"] }));
 afterAll(() => void vi.useRealTimers());
 const fake = fakeGroup();
@@ -154,7 +157,7 @@ const handlers = routes.map((each) => [each, each.handle] as const);
 beforeAll(() => routes.forEach((each) => void Object.assign(each, { handle: reached })));
 afterAll(() => handlers.forEach(([each, handle]) => void Object.assign(each, { handle })));
 
-/** Whether the request gets as far as its handler; otherwise the status with which it was refused. */
+/** Returns "allowed" if the request reaches its handler, or else the status that it was rejected with. */
 async function outcomeOf(request: string, token: string | undefined, env: Record<string, unknown>) {
   reached.mockClear();
   const [method = "", path = ""] = request.split(" ");
@@ -167,14 +170,14 @@ async function outcomeOf(request: string, token: string | undefined, env: Record
   return reached.mock.calls.length > 0 ? "allowed" : status;
 }
 
-test("each route has exactly one row, and the rows are those of the manual", () => {
+test("each route belongs to exactly one row of the manual's access table", () => {
   expect(routes.map(nameOf).toSorted()).toEqual([...OPEN, ...Object.values(ROWS).flat()].toSorted());
   expect([...MANUAL.keys()]).toEqual(Object.keys(ROWS));
   expect(header).toEqual(["action", ...ROLES, "limited token"]);
 });
 
 test.each(routes.map((each) => [nameOf(each), each] as const))(
-  "%s accepts only the roles in the list",
+  "%s accepts only the documented roles",
   async (name, { limit }) => {
     vi.spyOn(console, "log").mockImplementation(() => undefined);
     const row = MANUAL.get(Object.keys(ROWS).find((action) => ROWS[action]?.includes(name)));
@@ -201,7 +204,7 @@ test.each(routes.map((each) => [nameOf(each), each] as const))(
   },
 );
 
-test("a token is refused if its entry has lost or gained its limit, or if the holder sends the hashed text", async () => {
+test("rejects a token whose entry had a circuit limit added or removed, or that is sent with the hash's prefix", async () => {
   vi.spyOn(console, "log").mockImplementation(() => undefined);
   const { circuits: _, ...lost } = entryOf("lost", "prover", ["a"]);
   const gained = { ...entryOf("gained", "prover"), circuits: ["a"] };

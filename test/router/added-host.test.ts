@@ -1,9 +1,9 @@
-/** The router of a host that has joined the cluster after its founding. */
+/** Tests the router of a host that joined the cluster after it was bootstrapped. */
 import { expect, test } from "vitest";
 import { answer } from "./answer.ts";
 import { broken, fakeGroup } from "./fake-group.ts";
 
-test("it finds its own replica when all founders have left", async () => {
+test("the router finds its own replica after all the original members have left", async () => {
   const fake = fakeGroup();
   fake.behave("coordinator-1", broken);
   fake.behave("coordinator-2", () => ({ type: "answer", applied_index: 9, result: { items: [] } }));

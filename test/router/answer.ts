@@ -1,4 +1,4 @@
-/** One request through the whole router, to replicas that answer as told. */
+/** Sends one request through the full router to scripted replicas, and returns the status and JSON body. */
 import { type RouterOptions, route } from "../../src/router/router.ts";
 import type { FakeGroup } from "./fake-group.ts";
 

@@ -1,4 +1,4 @@
-/** Limits of the backlog on a real cluster: above them a submission is refused, and nothing else is. */
+/** Tests the backlog limits on a real cluster. A full backlog rejects new tasks, but no other requests. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { allHealthy, type Cluster, event, ready, startCluster } from "../cluster/harness.ts";
 import { TestProver } from "../cluster/provers.ts";
@@ -18,7 +18,7 @@ const submit = (leaf: string, key?: string) =>
     key === undefined ? {} : { "idempotency-key": key },
   );
 
-it("a full backlog refuses new tasks with 503 and Retry-After until a task has ended", async () => {
+it("a full backlog rejects new tasks with 503 and Retry-After until a task finishes", async () => {
   for (const leaf of ["01", "02"]) expect((await submit(leaf)).status).toBe(202);
   const third = await submit("03", "third");
   expect(third.status).toBe(202);

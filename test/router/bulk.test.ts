@@ -1,4 +1,7 @@
-/** `POST /api/v1/tasks/bulk` and the loops of the command line and the dashboard around it, with a history of any length and a fake clock. */
+/**
+ * Tests `POST /api/v1/tasks/bulk` and the CLI and dashboard loops that call it. A fake leader and clock allow
+ * task histories of any length.
+ */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { changeAll } from "../../cli/tasks/change-all.ts";
 import type { BulkDone, BulkRequest } from "../../src/api/tasks.ts";
@@ -19,7 +22,10 @@ interface Call {
   readonly command?: { readonly task_ids: readonly string[] };
 }
 
-/** A leader with `length` tasks, of which every `step`th matches. Each page and each entry takes it `call_ms`. */
+/**
+ * Fakes a leader with `length` tasks, of which every `step`th matches the filter. Each page read and each
+ * write takes `call_ms`.
+ */
 function history(length: number, step: number, call_ms: number) {
   const left = new Set(Array.from({ length: length / step }, (_, at) => String(at * step)));
   const fake = fakeGroup();
@@ -65,7 +71,7 @@ function history(length: number, step: number, call_ms: number) {
   return { fake, left, send, bulk, all };
 }
 
-it("other events get a turn between pages and between entries, also when the leader answers at once", async () => {
+it("yields to the event loop between pages and between writes, even if the leader responds immediately", async () => {
   const { fake, send } = history(2_000, 100, 0);
   const done = send(CANCEL);
   for (const calls of [1, 4, 5]) {
@@ -76,7 +82,7 @@ it("other events get a turn between pages and between entries, also when the lea
   expect((await done).body).toMatchObject({ matched: 20, changed: 20, remaining: 0 });
 });
 
-it("a request counts all matches, changes 10,000, and its cursor goes on without counting again", async () => {
+it("a request counts all matches and changes 10,000, and its cursor resumes without recounting", async () => {
   const { bulk, left } = history(23_000, 1, 1);
   const first = await bulk(CANCEL);
   expect(first).toMatchObject({ matched: 23_000, changed: 10_000, remaining: 13_000, next_cursor: "13000" });
@@ -88,7 +94,7 @@ it("a request counts all matches, changes 10,000, and its cursor goes on without
   expect(left.size).toBe(0);
 });
 
-it("a history that is too long to count is named as such, and the command line goes through it in parts", async () => {
+it("a history that is too long to count returns 413, and the CLI processes it in chunks", async () => {
   const { bulk, all, left } = history(100_000, 5_000, 300);
   await expect(bulk(CANCEL)).rejects.toMatchObject({
     status: 413,
@@ -101,7 +107,7 @@ it("a history that is too long to count is named as such, and the command line g
   expect([done, left.size]).toMatchObject([{ dry_run: false, matched: 20, changed: 20, remaining: 0 }, 0]);
 });
 
-it("the dashboard counts and changes a long history in parts, and only the number that was confirmed", async () => {
+it("the dashboard processes a long history in chunks, and only if the confirmed count matches", async () => {
   const { bulk, left } = history(100_000, 5_000, 300);
   const stopping = new AbortController();
   const change = (total: number, onChanged = () => {}, signal = new AbortController().signal) =>
@@ -113,11 +119,11 @@ it("the dashboard counts and changes a long history in parts, and only the numbe
   expect([await change(19), left.size]).toEqual([{ changed: 19, differs: false }, 0]);
 });
 
-it("entries grow if the replicas are so far apart that small ones would not end in time", async () => {
+it("batches grow if replica latency is too high for small ones to finish in time", async () => {
   expect(await history(10_000, 1, 200).bulk(CANCEL)).toMatchObject({ changed: 10_000, remaining: 0 });
 });
 
-it("entries stay within three times an ordinary write where the work takes most of the time, and pauses follow", () => {
+it("when per-task work dominates, a batch takes at most three times a normal write and is followed by a pause", () => {
   const pace = new BulkPace();
   const times = Array.from({ length: 50 }, () => {
     const ms = 5 + pace.tasks / 2;
@@ -128,7 +134,7 @@ it("entries stay within three times an ordinary write where the work takes most 
   expect([pace.tasks, pace.pause_ms]).toEqual([35, 12.5]);
 });
 
-it("with slow entries a request answers in time and says what remains, which the command line changes too", async () => {
+it("with slow writes, a request returns in time with the remaining count, and the CLI finishes the rest", async () => {
   const { bulk, all, left } = history(9_000, 1, 1_000);
   const { changed, remaining, next_cursor } = await bulk(CANCEL);
   expect([changed > 0, remaining, next_cursor]).toEqual([true, left.size, "start"]);
@@ -136,7 +142,7 @@ it("with slow entries a request answers in time and says what remains, which the
   expect([done, left.size]).toMatchObject([{ changed: remaining, remaining: 0 }, 0]);
 });
 
-it("a cursor that no response has given is refused", async () => {
+it("rejects a malformed cursor", async () => {
   const { bulk } = history(0, 1, 0);
   await expect(bulk({ ...CANCEL, cursor: "next" })).rejects.toMatchObject({ status: 400 });
 });

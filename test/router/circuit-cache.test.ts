@@ -5,20 +5,23 @@ import { recorded } from "../circuits/index.ts";
 test.each([
   [0, 10],
   [900_000, 11],
-])("ten keys with %i more bytes, and the first again, take %i reads", async (bytes, expected) => {
-  const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(bytes) };
-  const definition = { system: "groth16", verifying_key, signals: [] };
-  let reads = 0;
-  const read = async ({ name }: { name: string }) => {
-    reads++;
-    return { ok: true, value: { result: { name, vk_hash: "", definition } } };
-  };
-  const context = { configuration: {}, cluster: { read } } as unknown as Parameters<typeof circuitNamed>[0];
-  for (let i = 0; i <= 10; i++) await circuitNamed(context, `key-${bytes}-${i % 10}`);
-  expect(reads).toBe(expected);
-});
+])(
+  "loading ten keys padded by %i bytes, then the first one again, takes %i reads",
+  async (bytes, expected) => {
+    const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(bytes) };
+    const definition = { system: "groth16", verifying_key, signals: [] };
+    let reads = 0;
+    const read = async ({ name }: { name: string }) => {
+      reads++;
+      return { ok: true, value: { result: { name, vk_hash: "", definition } } };
+    };
+    const context = { configuration: {}, cluster: { read } } as unknown as Parameters<typeof circuitNamed>[0];
+    for (let i = 0; i <= 10; i++) await circuitNamed(context, `key-${bytes}-${i % 10}`);
+    expect(reads).toBe(expected);
+  },
+);
 
-test("a batch holds a bounded size of keys, and its other items are refused", async () => {
+test("a batch limits the total size of its verifying keys, and rejects the items over the limit", async () => {
   const verifying_key = { ...recorded("nopub").verifying_key, comment: "x".repeat(900_000) };
   const definition = { system: "groth16", verifying_key, signals: [] };
   const names = Array.from({ length: 30 }, (_, i) => `batch-${i}`);

@@ -1,4 +1,4 @@
-/** The addresses for clients in the view of the cluster. */
+/** Tests the client URLs that the cluster view lists for each member. */
 import { expect, test } from "vitest";
 import { ownClientUrls } from "../../cli/host-settings/public-names.ts";
 import { createIdentity } from "../../cli/system/x509.ts";
@@ -19,7 +19,11 @@ const placeOf = (at: number) => ({
   address: `https://10.0.0.${at + 1}:9443`,
 });
 
-/** @param told what each member reports; undefined for one of release 0.7.0 */
+/**
+ * Returns the client URL that `role` sees for each member.
+ *
+ * @param told The URLs that each member reports, or undefined for a member that runs 0.7.0.
+ */
 function urlsFor(role: Role, told: readonly (readonly string[] | undefined)[], variables: object = HOST) {
   const members = told.map((_, at) => placeOf(at)) as ClusterView["members"];
   const reported = told.map((client_urls, at) => ({
@@ -29,7 +33,7 @@ function urlsFor(role: Role, told: readonly (readonly string[] | undefined)[], v
   return withClientUrls(members, reported as Reported[], context).map(({ client_url }) => client_url);
 }
 
-test("a member is shown with its own name, not with a shared one, and an old one with its peer address", () => {
+test("lists a member's own URL rather than a shared one, and falls back to the peer address for an older release", () => {
   const shared = [1, 2].map((host) => ["https://shared:8443", `https://10.0.0.${host}:8443`]);
   expect(urlsFor("operator", [...shared, ["https://own", "https://10.0.0.3"], undefined])).toEqual([
     "https://10.0.0.1:8443",
@@ -39,7 +43,7 @@ test("a member is shown with its own name, not with a shared one, and an old one
   ]);
 });
 
-test("provers see the addresses, but not submitters and viewers, and Cloudflare tells none", () => {
+test("client URLs are shown to provers, hidden from submitters and viewers, and omitted on Cloudflare", () => {
   const told = [["https://own"]];
   expect(urlsFor("prover", told)).toEqual(["https://own"]);
   expect([urlsFor("submitter", told), urlsFor("viewer", told), urlsFor("operator", told, {})]).toEqual([
@@ -54,7 +58,7 @@ test.each([
   ["https://0.0.0.0:8443", ["203.0.113.7", "b"], ["https://203.0.113.7:8443", "https://10.0.0.1:8443"]],
   ["https://[::]:443", ["localhost", "2001:db8::7"], ["https://[2001:db8::7]", "https://10.0.0.1"]],
   ["https://192.168.0.1:8443", [], ["https://192.168.0.1:8443"]],
-])("a host that listens at %s with the names %j tells %j", (url, public_names, told) => {
+])("a host that listens on %s with the names %j advertises %j", (url, public_names, told) => {
   const peers = { "coordinator-1": "https://10.0.0.1:9443" };
   const settings = { v: 1, replica: "coordinator-1", cluster_id: "c", peers, keys: {} } as const;
   expect(ownClientUrls({ ...settings, public: url, public_names })).toEqual(told);

@@ -1,10 +1,10 @@
-/** What the requests of an isolate share must not outlast a step back of the host's clock. */
+/** Caches that an isolate's requests share must expire when the host's clock jumps backward. */
 import { afterEach, expect, test, vi } from "vitest";
 import { ObservationCache } from "../../src/router/cluster-client/observation-cache.ts";
 
 afterEach(() => vi.useRealTimers());
 
-test("health and the leader are asked for again after the clock went back", async () => {
+test("cached observations are refreshed after the clock jumps backward", async () => {
   vi.useFakeTimers({ toFake: ["Date"] });
   const cache = new ObservationCache();
   expect(await cache.get("health", async () => "before")).toBe("before");

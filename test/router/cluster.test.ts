@@ -1,4 +1,6 @@
-/** The router's calls to replicas for one request, with scripted replicas and a fake clock. */
+/**
+ * Tests the replica calls that the router makes for one request, using scripted replicas and a fake clock.
+ */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { Cluster } from "../../src/router/cluster-client/cluster-client.ts";
@@ -13,7 +15,9 @@ afterEach(() => {
 
 let groups = 0;
 
-/** Each client gets a group of its own, since beliefs about a group are shared by all its requests. */
+/**
+ * Creates a cluster client with a unique cluster ID, because requests to the same cluster share cached state.
+ */
 function clusterOf(fake: FakeGroup, { reads = false, client = new AbortController().signal } = {}): Cluster {
   groups += 1;
   return new Cluster({
@@ -71,7 +75,7 @@ describe("the calls to replicas for one request", () => {
   });
 });
 
-describe("a refusal", () => {
+describe("a no-leader error", () => {
   it("suggests a stale read for reads, but not for writes", async () => {
     for (const [reads, advice] of [
       [true, { detail: "no leader", http_hint: expect.stringContaining("?consistency=stale") }],
@@ -100,13 +104,13 @@ describe("creating the replicas", () => {
     expect(fake.calls.map(({ replica }) => replica)).toEqual(["coordinator-2"]);
   });
 
-  it("is repeated by a later request if the first request was interrupted", async () => {
+  it("is retried by a later request if the first request was interrupted", async () => {
     const fake = fakeGroup();
     const cluster = clusterOf(fake);
     // Replicas that never respond simulate an interrupted request, which never continues.
     cluster.create();
     vi.setSystemTime(Date.now() + 1_001);
-    // The later request is to the same group.
+    // Reuse the cluster ID for the second request.
     groups -= 1;
     clusterOf(fake).create();
     expect(fake.observations).toHaveLength(2 * NAMES.length);

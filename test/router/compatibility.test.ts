@@ -1,6 +1,6 @@
 /**
- * Clients of earlier releases still work: the OpenAPI document is compared with that of each recorded release, and with that of
- * commit e565f09, which stands for the first ones.
+ * Checks that clients of earlier releases still work, by comparing the OpenAPI document with that of each
+ * recorded release. The document from commit e565f09 represents the earliest releases.
  */
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
@@ -11,8 +11,9 @@ import { documentOf, LISTED } from "../release/releases.ts";
 import { type Document, incompatibilities } from "./compatibility.ts";
 
 /**
- * The documents of earlier releases call two fields required which their routers could already leave out: a circuit's `verifying_key`
- * beside its `vk_hash`, and an operation's `payload` beside its `state`. This returns what such a release really answered.
+ * Corrects an earlier release's document to match what its router actually returned. Two optional fields were
+ * marked as required: a circuit's `verifying_key` and an operation's `payload`. We recognize their schemas by
+ * the sibling fields `vk_hash` and `state`.
  */
 function corrected(document: Document): Document {
   const optional = { verifying_key: "vk_hash", payload: "state" };
@@ -24,19 +25,25 @@ function corrected(document: Document): Document {
 
 const file = readFileSync(new URL("openapi-e565f09.json.br", import.meta.url));
 const before = corrected(JSON.parse(brotliDecompressSync(file).toString()));
-/** Patterns are compared as text, and that of the filter by status now also accepts `blocked`. */
+/**
+ * The current document, with the newer `blocked` value removed from the status filter's pattern, because
+ * patterns are compared as text.
+ */
 const after = JSON.parse(JSON.stringify(openApi(routes)).replaceAll("(blocked|", "(")) as Document;
 
-/** Only tasks of registered circuits have such inputs: those that the prover computes. At that commit there were none. */
+/**
+ * An allowed difference. A public input is null only if the prover computes it, which requires a registered
+ * circuit, and those didn't exist at that commit.
+ */
 const FOR_REGISTERED_CIRCUITS = /\.public_inputs\[\]: can be null$/;
 
-test("no route, field, status or value that clients know has gone or changed", () => {
+test("no route, field, status or value of the earliest API has been removed or changed", () => {
   expect(Object.keys(before.paths).length).toBe(43);
   const found = incompatibilities(before, after);
   expect(found.filter((line) => !FOR_REGISTERED_CIRCUITS.test(line))).toEqual([]);
 });
 
-test.each(LISTED)("nothing that clients of release %s know has gone or changed", (commit) => {
+test.each(LISTED)("the API is backward compatible with release %s", (commit) => {
   expect(
     incompatibilities(corrected(documentOf(commit)), JSON.parse(JSON.stringify(openApi(routes)))),
   ).toEqual([]);
@@ -77,7 +84,7 @@ describe("the comparison reports", () => {
     expect(incompatibilities(document(was, "request"), document(is, "request"))).toContain(line);
   });
 
-  test("routes, methods and statuses that are gone", () => {
+  test("removed routes, methods and statuses", () => {
     const was = document({});
     expect(incompatibilities(was, { ...was, paths: {} })).toEqual(["GET /x: is gone"]);
     const is: Document = { ...was, paths: { "/x": { get: { responses: { "200": {} } } } } };

@@ -1,6 +1,6 @@
 /**
- * Compares two OpenAPI documents: whether a client of the older one still works with the newer one. Texts do not count, and
- * neither do additions that such a client never sees.
+ * Compares two OpenAPI documents to check that a client of the older one still works with the newer one.
+ * Descriptions are ignored, as are additions that such a client never sees.
  */
 type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 type Fields = { readonly [key: string]: Json };
@@ -10,7 +10,10 @@ export interface Document {
   readonly components: Fields;
 }
 
-/** What is sent decides what a change means: a request may become less strict, a response may not. */
+/**
+ * The direction of a schema, which determines what counts as breaking: a request may become less strict, but
+ * a response may not.
+ */
 type Side = "request" | "response";
 
 const isFields = (value: Json | undefined): value is Fields =>
@@ -19,7 +22,7 @@ const fieldsOf = (value: Json | undefined): Fields => (isFields(value) ? value :
 const listOf = (value: Json | undefined): readonly Json[] =>
   Array.isArray(value) ? value : value === undefined ? [] : [value];
 
-/** Without references, and with the parts of `allOf` in one schema. */
+/** Resolves a schema's `$ref`, and merges the parts of an `allOf` into one schema. */
 function resolved(document: Document, value: Json | undefined): Fields {
   const fields = fieldsOf(value);
   if (fields.allOf !== undefined) {
@@ -38,7 +41,7 @@ function resolved(document: Document, value: Json | undefined): Fields {
   );
 }
 
-/** Limits of requests: the older value must still be allowed. */
+/** For each kind of request limit, checks that the new limit is at least as permissive as the old one. */
 const LIMITS: Readonly<Record<string, (before: number, after: number) => boolean>> = {
   maximum: (before, after) => after >= before,
   maxLength: (before, after) => after >= before,
@@ -48,14 +51,14 @@ const LIMITS: Readonly<Record<string, (before: number, after: number) => boolean
   minItems: (before, after) => after <= before,
 };
 
-/** One line for each thing that a client of `before` could rely on and that `after` does not have. */
+/** Returns one message for each change in `after` that could break a client of `before`. */
 export function incompatibilities(before: Document, after: Document): readonly string[] {
   function schemas(was: Json | undefined, is: Json | undefined, side: Side, at: string): readonly string[] {
     const [a, b] = [resolved(before, was), resolved(after, is)];
     const union = listOf(b.anyOf ?? b.oneOf);
     const variants = listOf(a.anyOf ?? a.oneOf);
     if (variants.length > 0) return variants.flatMap((variant) => schemas(variant, is, side, at));
-    // Of several variants, the one that differs least.
+    // Compare against the closest variant of the union.
     if (union.length > 0)
       return (
         union.map((variant) => schemas(a, variant, side, at)).toSorted((x, y) => x.length - y.length)[0] ?? []
@@ -89,7 +92,7 @@ export function incompatibilities(before: Document, after: Document): readonly s
     return found;
   }
 
-  /** A body by content type. */
+  /** Compares two request or response bodies for each content type. */
   function bodies(was: Json | undefined, is: Json | undefined, side: Side, at: string): readonly string[] {
     const now = fieldsOf(resolved(after, is).content);
     return Object.entries(fieldsOf(resolved(before, was).content)).flatMap(([type, body]) =>

@@ -1,4 +1,7 @@
-/** Limits long computations, so that other requests are not delayed, and ends those of interrupted requests. */
+/**
+ * Tests the limiter that keeps long computations from delaying other requests, and that reclaims the slots of
+ * interrupted requests.
+ */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { inItsOwnTurn, type Steps } from "../../src/proofs/index.ts";
 import { ConcurrencyLimiter } from "../../src/router/compute/concurrency-limiter.ts";
@@ -79,7 +82,7 @@ describe("the concurrency limiter", () => {
     for (const each of new Set(turns)) expect(turns.filter((other) => other === each).length).toBeLessThan(3);
   });
 
-  it("refuses a computation that is still waiting at its deadline", async () => {
+  it("rejects a computation that is still queued at its deadline", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     const first = limiter.run(work(seen, "long", 3_000), soon(60_000));
@@ -113,11 +116,12 @@ describe("the concurrency limiter", () => {
     expect(seen.finished).toEqual(["next"]);
   });
 
-  it("lets no request wait for one that was woken and is gone", async () => {
+  it("doesn't block the queue on a waiter that was woken but then interrupted", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     void limiter.run(work(seen, "first", 1), soon());
-    // It wakes with this as its timer, which never settles.
+    // When woken, the waiter resolves with its timer handle. A promise that never settles makes it hang
+    // there.
     const stopped = vi.spyOn(globalThis, "setTimeout").mockReturnValueOnce(new Promise(() => {}) as never);
     void limiter.run(work(seen, "gone", 1), soon());
     stopped.mockRestore();
@@ -127,7 +131,7 @@ describe("the concurrency limiter", () => {
     expect(seen.finished).toEqual(["first", "lone"]);
   });
 
-  it("passes a free slot on at once, in the order of arrival", async () => {
+  it("passes a freed slot to the next waiter immediately, in FIFO order", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     const all = Promise.all([..."abcd"].map((name) => limiter.run(work(seen, name, 1), soon())));
@@ -136,11 +140,11 @@ describe("the concurrency limiter", () => {
     await all;
   });
 
-  it("lets no new request overtake those that wait", async () => {
+  it("doesn't let a new request overtake queued ones", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     const run = (name: string) => void limiter.run(work(seen, name, 1), soon());
-    // When b has been woken, and has not taken the free slot yet.
+    // Start d after b has been woken, but before b takes the free slot.
     const woken = vi.spyOn(globalThis, "clearTimeout").mockImplementationOnce(() => run("d"));
     for (const name of "abc") run(name);
     await vi.advanceTimersByTimeAsync(10);
@@ -148,7 +152,7 @@ describe("the concurrency limiter", () => {
     expect(seen.finished).toEqual([..."abcd"]);
   });
 
-  it("answers those whose work another one has done without a slot, and keeps the order of the rest", async () => {
+  it("lets waiters whose result is already known finish without a slot, and keeps the rest in order", async () => {
     const limiter = new ConcurrencyLimiter(1);
     const seen = watch();
     const isDecided = () => seen.finished.includes("a");

@@ -1,4 +1,4 @@
-/** How a router tests its bucket, and how long it trusts the result. */
+/** Tests how a router probes its bucket, and how long it caches the result. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { compareStores, findProbe } from "../../src/files/same-store.ts";
@@ -38,7 +38,7 @@ test.each([
   ["all writes succeed", 0],
   ["the first host's write is stored but reported as failed", 1],
   ["the second host's write is stored but reported as failed", 2],
-])("no probe stays in the bucket if %s", async (_, failing) => {
+])("no probe object is left in the bucket if %s", async (_, failing) => {
   const bucket = await newBucket();
   const settings = parseConfiguration(bucket.variables);
   const written = new Set<string>();

@@ -1,4 +1,7 @@
-/** Numbers of events and operations are kept as they were written, at the price of parsing them. */
+/**
+ * Checks that numbers in events and operations keep their exact original text, at a cost comparable to
+ * parsing the JSON.
+ */
 import { describe, expect, it } from "vitest";
 import { canonicalJson } from "../../src/router/compute/digest.ts";
 import { exactJson } from "../../src/router/compute/exact-json.ts";
@@ -14,8 +17,8 @@ function exactText(source: string, write?: (part: unknown) => string): string | 
 }
 
 /**
- * JSON text without white space, as JSON.stringify writes it, but with numbers as people and other languages write
- * them. Names of fields have no escapes: Node 24 mistakes one for another
+ * Generates compact JSON like that of JSON.stringify, but with numbers formatted as people and other
+ * languages write them. Field names contain no escapes, because Node 24 confuses such names
  * (https://github.com/nodejs/node/issues/63785).
  */
 const source = fc.letrec<{ value: string }>((tie) => ({
@@ -37,8 +40,8 @@ const source = fc.letrec<{ value: string }>((tie) => ({
   ),
 })).value;
 
-describe("a number that was sent", () => {
-  it("is stored as it was written, at any place in the JSON", () => {
+describe("a number in a request", () => {
+  it("is stored exactly as written, anywhere in the JSON", () => {
     fc.assert(
       fc.property(source, (text) => {
         expect(exactText(text)).toBe(text);
@@ -47,7 +50,7 @@ describe("a number that was sent", () => {
     );
   });
 
-  it("compares as equal with other white space or field order", () => {
+  it("has the same canonical form regardless of whitespace and field order", () => {
     const compact = '{"a":{"c":-0,"d":"1.0"},"b":[1.0,1e400]}';
     const spaced = ' { "b" : [ 1.0 , 1e400 ] ,\n "a" : { "d" : "1.0" , "c" : -0 } } ';
     expect(exactText(spaced, canonicalJson)).toBe(compact);
@@ -55,7 +58,7 @@ describe("a number that was sent", () => {
   });
 });
 
-it("a value with more than 1,000 levels is refused", () => {
+it("rejects a value nested more than 1,000 levels deep", () => {
   const nested = (levels: number): string => "[".repeat(levels) + "]".repeat(levels);
   expect(exactText(nested(1_000))).toBe(nested(1_000));
   for (const levels of [1_001, 200_000]) {
@@ -64,7 +67,10 @@ it("a value with more than 1,000 levels is refused", () => {
   }
 });
 
-/** The least processor time of each. They take turns, so that a busy machine slows down both. */
+/**
+ * Returns each function's minimum CPU time. The runs are interleaved, so that a busy machine slows them
+ * equally.
+ */
 function cheapest(times: number, ...runs: readonly (() => unknown)[]): readonly number[] {
   const least = runs.map(() => Number.POSITIVE_INFINITY);
   for (let turn = 0; turn < times; turn++) {
@@ -79,7 +85,7 @@ function cheapest(times: number, ...runs: readonly (() => unknown)[]): readonly 
 }
 
 describe("an operation of 1 MB of numbers", () => {
-  it("costs only a few times what it costs to parse it", () => {
+  it("takes less than 20 times as long to process as to parse", () => {
     const text = `[1.0,${"0,".repeat(500_000)}0]`;
     const body = bodyOf(text);
     const keep = () => {

@@ -1,4 +1,4 @@
-/** What a client is told of a command that the state machine failed to apply. */
+/** Tests the response to a command that the state machine failed to apply. */
 import { expect, test } from "vitest";
 import { createStateMachine } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
@@ -8,7 +8,7 @@ import { fakeGroup } from "./fake-group.ts";
 test.each([
   ["PUT", "/api/v1/operations/o", { type: "note", payload: 1 }],
   ["POST", "/events", { event: { Critical: { Note: {} } } }],
-])("%s %s answers 500 with the log index of an entry that failed", async (method, path, body) => {
+])("%s %s returns 500 with the log index of the failed entry", async (method, path, body) => {
   const fake = fakeGroup("coordinator-1");
   const place = { index: 77, term: 1, time: 1 };
   const skipped = createStateMachine({ records: createMemoryRecords() }).skip(place);

@@ -15,7 +15,7 @@ import type { LogEvent } from "../../src/telemetry/log.ts";
 export type Behaviour = (call: {
   readonly path: string;
   readonly body: unknown;
-  /** For a stream: the caller does not need it any more. */
+  /** Set for streams. Aborted when the caller no longer needs the stream. */
   readonly signal?: AbortSignal;
 }) => unknown | Promise<unknown>;
 
@@ -24,17 +24,17 @@ export type Name = (typeof NAMES)[number];
 
 export interface FakeGroup {
   readonly group: Group;
-  /** Every call but observations: when, whom, with what. */
+  /** The time, target and body of every call except those to `/observe`. */
   readonly calls: { readonly at: number; readonly replica: string; readonly body: unknown }[];
   readonly observations: { readonly at: number; readonly replica: string }[];
   readonly logs: Omit<LogEvent, "replica">[];
   behave(replica: string, behaviour: Behaviour): void;
   observed(replica: Name, leadership: Partial<Leadership>): void;
-  /** Forwards {@link PROPOSE}, unless the call says otherwise. */
+  /** Forwards {@link PROPOSE}. The fields of `call` override the defaults. */
   forward(
     call?: Partial<ForwardCall<unknown>>,
   ): Promise<{ readonly result: Forwarded<unknown>; readonly ms: number }>;
-  /** The same with a read of events, which is answered by a stream. */
+  /** Like `forward`, but sends an event read, whose response is a stream. */
   stream(): Promise<{ readonly result: Forwarded<unknown>; readonly ms: number }>;
 }
 
@@ -42,7 +42,7 @@ export const PROPOSE: Propose = {
   command: { v: 1, id: "c-1", type: "remove-worker", worker_id: "w" },
 };
 
-/** Moves the clock until `promise` resolves, and says how far. */
+/** Advances the fake clock until `promise` resolves, and returns the result and the elapsed time. */
 export async function timed<Result>(
   promise: Promise<Result>,
 ): Promise<{ readonly result: Result; readonly ms: number }> {
@@ -52,7 +52,7 @@ export async function timed<Result>(
     settled = { result };
   });
   for (;;) {
-    // Bodies of answers arrive by way of the real event loop.
+    // Response bodies are delivered through the real event loop, so let it run.
     for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
     if (settled !== undefined) return { ...settled, ms: Date.now() - begun };
     if (Date.now() - begun > 60_000) throw new Error("not settled within a minute");
@@ -88,7 +88,10 @@ export function later(ms: number, answer: unknown): Behaviour {
   return () => new Promise((resolve) => setTimeout(() => resolve(answer), ms));
 }
 
-/** Call after `vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })`. */
+/**
+ * Creates three scripted replicas. Call it after `vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout",
+ * "Date"] })`.
+ */
 export function fakeGroup(leader?: Name): FakeGroup {
   const started = Date.now();
   const behaviours = new Map<string, Behaviour>(NAMES.map((name) => [name, () => noLeader]));
@@ -113,7 +116,7 @@ export function fakeGroup(leader?: Name): FakeGroup {
         const at = Date.now() - started;
         if (path === "/observe") {
           observations.push({ at, replica });
-          // A replica without a view is silent. It answers its open calls when it gets one.
+          // The call hangs until the test sets this replica's leadership view with `observed`.
           while (!leaderships.has(replica)) await new Promise<void>((resolve) => silent.push(resolve));
           const view = leaderships.get(replica);
           const result = { name: replica, term: 0, leads: false, ready: false, ...view };

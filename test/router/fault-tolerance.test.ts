@@ -1,4 +1,7 @@
-/** How many more replicas may fail, and what is said if none may. */
+/**
+ * Tests how many more replica failures the cluster can tolerate, and the reason it reports when that number
+ * is zero.
+ */
 import { expect, test } from "vitest";
 import type { ReplicaOverview } from "../../src/api/overview.ts";
 import { faultToleranceOf, type GroupView } from "../../src/router/fault-tolerance.ts";
@@ -18,7 +21,7 @@ function tolerance(replicas: readonly ReplicaOverview[], more: Partial<GroupView
   return faultToleranceOf({ ...view, replicas, ...more });
 }
 
-test("three voters that answer tolerate one failure", () => {
+test("three healthy voters tolerate one failure", () => {
   expect(tolerance(ALL)).toEqual({ failures_tolerated_now: 1, degraded: undefined });
 });
 
@@ -35,7 +38,7 @@ test.each<[string, readonly ReplicaOverview[], Partial<GroupView>]>([
     { voters: 2, failures_tolerated_now: 0 },
   ],
   ["2 of 3 replicas are members: add another one", ALL.slice(0, 2), { voters: 2, failures_tolerated_now: 0 }],
-  // The leader has not noticed it yet.
+  // The leader hasn't noticed the stopped replica yet.
   ["coordinator-3 is stopped", [...ALL.slice(0, 2), absent(3, "replica-stopped")], {}],
   [
     "coordinator-3 has lost its storage: replace it",
@@ -62,7 +65,7 @@ test.each<[string, readonly ReplicaOverview[], Partial<GroupView>]>([
     ALL,
     { failures_tolerated_now: 0, warnings: ["coordinator-3 stores nothing"] },
   ],
-])("no further replica may fail: %s", (degraded, replicas, more) => {
+])("reports why no more failures can be tolerated: %s", (degraded, replicas, more) => {
   expect(tolerance(replicas, more)).toEqual({ failures_tolerated_now: 0, degraded });
 });
 
@@ -77,14 +80,14 @@ test("a single replica is not degraded", () => {
   expect(tolerance(ALL.slice(0, 1), more).degraded).toBeUndefined();
 });
 
-test("without a quorum, the number is negative: the group is worse than degraded", () => {
+test("without a quorum, the tolerance is negative and the cluster isn't reported as merely degraded", () => {
   const replicas = [replica(1), absent(2, "replica-stopped"), absent(3, "replica-stopped")];
   expect(tolerance(replicas)).toEqual({ failures_tolerated_now: -1, degraded: undefined });
   const unknown = { failures_tolerated_now: undefined };
   expect(tolerance(replicas, unknown)).toEqual({ failures_tolerated_now: undefined, degraded: undefined });
 });
 
-test("when the cluster is idle, the answers count, and not what its leader knew before", () => {
+test("an idle cluster's tolerance is based on the replicas' responses instead of the leader's stale view", () => {
   const more = { asleep: true, failures_tolerated_now: 0 };
   expect(tolerance(ALL, more)).toEqual({ failures_tolerated_now: 1, degraded: undefined });
 });

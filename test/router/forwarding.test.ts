@@ -1,6 +1,4 @@
-/**
- * How the router brings a request to the leader although replicas fail, refuse it or do not answer.
- */
+/** Tests how the router gets a request to the leader when replicas fail, decline it or don't respond. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import { startAttempt } from "../../src/router/cluster-client/call.ts";
@@ -40,7 +38,7 @@ describe("finding the leader", () => {
     expect(ms).toBe(0);
   });
 
-  it("follows a hint at once, remembers it and logs it", async () => {
+  it("follows a leader hint immediately, caches it and logs it", async () => {
     const fake = fakeGroup();
     fake.behave("coordinator-1", () => notLeader("coordinator-3", 4));
     fake.behave("coordinator-3", () => applied(1));
@@ -53,7 +51,7 @@ describe("finding the leader", () => {
     ]);
   });
 
-  it("pauses between rounds if replicas name each other as leader in a circle", async () => {
+  it("backs off between rounds if replicas redirect to each other in a loop", async () => {
     const fake = fakeGroup();
     fake.behave("coordinator-1", () => notLeader("coordinator-2"));
     fake.behave("coordinator-2", () => notLeader("coordinator-1"));
@@ -89,7 +87,7 @@ describe("finding the leader", () => {
     expect(ms).toBeLessThanOrEqual(85);
   });
 
-  it("sends the request to a new leader at once, also during a pause", async () => {
+  it("cuts a backoff short when a new leader is elected", async () => {
     vi.spyOn(Math, "random").mockReturnValue(0.99);
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", broken);
@@ -106,7 +104,7 @@ describe("finding the leader", () => {
     expect(ms).toBeLessThanOrEqual(375);
   });
 
-  it("sends the request at once to a leader that was elected again, also during a pause", async () => {
+  it("cuts a backoff short when the same leader is reelected", async () => {
     vi.spyOn(Math, "random").mockReturnValue(0.99);
     for (const elected_ms of [150, 200, 250, 300, 350, 400]) {
       const fake = fakeGroup("coordinator-1");
@@ -126,7 +124,7 @@ describe("finding the leader", () => {
   });
 
   it.each([0.25, 0.5, 0.99])(
-    "does not ask a leader again during a pause that refuses the request although it leads (jitter %d)",
+    "waits out the backoff if the current leader keeps declining the request (jitter %d)",
     async (random) => {
       vi.spyOn(Math, "random").mockReturnValue(random);
       const fake = fakeGroup("coordinator-1");
@@ -134,10 +132,10 @@ describe("finding the leader", () => {
       for (const name of ["coordinator-2", "coordinator-3"] as const)
         fake.observed(name, { term: 5, leader: "coordinator-1" });
       await fake.forward();
-      // While it is not known that coordinator-1 still leads, another replica may be asked too.
+      // The router may also try other replicas until it has confirmed that coordinator-1 is still the leader.
       const times = fake.calls.filter(({ replica }) => replica === "coordinator-1").map(({ at }) => at);
       const gaps = times.slice(1).map((at, nth) => at - (times[nth] ?? 0));
-      // After the first failures the pauses do not grow any more.
+      // The backoff stops growing after the first few failures.
       expect(gaps.length).toBeGreaterThan(10);
       expect(Math.min(...gaps.slice(5))).toBeGreaterThanOrEqual(3 * (20 + 60 * random) - 1);
     },
@@ -177,7 +175,7 @@ describe("finding the leader", () => {
 });
 
 describe("a probe during a deployment", () => {
-  it("leaves a new learner out of the majority, although the older leader names no voters", async () => {
+  it("doesn't count a new learner toward the quorum, even if the leader's older release doesn't list the voters", async () => {
     const fake = fakeGroup();
     const learner = "coordinator-4" as Name;
     const idle = { term: 4, leader: "coordinator-1", asleep: true } as const;
@@ -204,7 +202,7 @@ describe("an overdue response", () => {
     expect(fake.logs).toMatchObject([{ message: "redirect", to: "coordinator-2", overdue: true }]);
   });
 
-  it("of a silent leader makes the router query the others again until one of them leads", async () => {
+  it("from a frozen leader makes the router poll the other replicas until one becomes leader", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     fake.behave("coordinator-3", () => applied(9));
@@ -216,7 +214,7 @@ describe("an overdue response", () => {
     expect(ms).toBeLessThanOrEqual(800);
   });
 
-  it("of many requests costs no more queries than that of one", async () => {
+  it("triggers about as many probes for 50 requests as for one", async () => {
     const queries = async (requests: number) => {
       const fake = fakeGroup("coordinator-1");
       fake.behave("coordinator-1", hang);
@@ -228,7 +226,7 @@ describe("an overdue response", () => {
     expect(await queries(50)).toBeLessThanOrEqual((await queries(1)) * 1.5);
   });
 
-  it("makes a request look at each answer only once, so that many waiting requests need little processor time", async () => {
+  it("makes a request check each probe result only once, so that waiting requests use little CPU", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     for (const name of ["coordinator-2", "coordinator-3"] as const)
@@ -240,7 +238,7 @@ describe("an overdue response", () => {
     expect(looks.mock.calls.length).toBeLessThanOrEqual(probes + 1);
   });
 
-  it("makes a request probe a silent replica only once", async () => {
+  it("makes a request probe an unresponsive replica only once", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", hang);
     for (const name of ["coordinator-2", "coordinator-3"] as const)
@@ -276,7 +274,7 @@ describe("an overdue response", () => {
     expect((await fake.forward()).result).toMatchObject({ type: "answer", replica: "coordinator-3" });
   });
 
-  it("is replaced by the first definite response of any leader", async () => {
+  it("is still used if it arrives before the new leader's response", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", later(450, applied(6)));
     fake.behave("coordinator-2", hang);
@@ -288,7 +286,7 @@ describe("an overdue response", () => {
     expect(fake.calls).toHaveLength(2);
   });
 
-  it("of a stream is cancelled when another replica has responded", async () => {
+  it("to a stream request is canceled once another replica responds", async () => {
     const fake = fakeGroup("coordinator-1");
     let given = "";
     fake.behave("coordinator-1", (call) => {
@@ -306,7 +304,7 @@ describe("an overdue response", () => {
 });
 
 describe("the result of a write without a definite response", () => {
-  it("is no-leader, without effect, if every replica declined within the deadline", async () => {
+  it("is no-leader if every replica declines until the deadline", async () => {
     const fake = fakeGroup();
     const { result, ms } = await fake.forward();
     expect(result).toEqual(noLeader);
@@ -352,7 +350,7 @@ describe("the result of a write without a definite response", () => {
     expect((await fake.forward()).result).toMatchObject({ type: "answer", replica: "coordinator-1" });
   });
 
-  it("is 'overloaded' at once if no attempt can have taken effect", async () => {
+  it("is 'overloaded' immediately if no attempt could have taken effect", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => ({
       type: "unavailable",
@@ -365,7 +363,7 @@ describe("the result of a write without a definite response", () => {
     expect(ms).toBe(0);
   });
 
-  it("is that of a repeated attempt which gets a definite response in time", async () => {
+  it("comes from a retry that gets a definite response in time", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", broken);
     setTimeout(() => fake.behave("coordinator-3", () => applied(2)), 3_000);
@@ -373,7 +371,7 @@ describe("the result of a write without a definite response", () => {
     expect(result).toMatchObject({ type: "answer", replica: "coordinator-3" });
   });
 
-  it("has a deadline that starts after the waiting time of a long poll", async () => {
+  it("is awaited for a long poll's wait time in addition to the usual deadline", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", later(20_000, applied(1)));
     for (const name of NAMES)
@@ -383,7 +381,7 @@ describe("the result of a write without a definite response", () => {
     expect(ms).toBeGreaterThanOrEqual(20_000);
   });
 
-  it("of pulls that wait costs no more probes than that of reads that wait", async () => {
+  it("takes no more probes for long-polling pulls than for long-polling reads", async () => {
     async function probes(writes: boolean): Promise<number> {
       const fake = fakeGroup("coordinator-1");
       fake.behave("coordinator-1", later(4_000, applied(1)));
@@ -416,7 +414,7 @@ describe("the result of a write without a definite response", () => {
     expect(await probes(true)).toBeLessThanOrEqual(await probes(false));
   });
 
-  it("of a long poll comes from the next leader within the remaining waiting time", async () => {
+  it("comes from the next leader within a long poll's remaining wait time", async () => {
     const fake = fakeGroup("coordinator-1");
     const poll = (replica: "coordinator-1" | "coordinator-2", answers: boolean) =>
       fake.behave(replica, ({ body }) =>
@@ -442,7 +440,7 @@ describe("the result of a write without a definite response", () => {
     expect(fake.calls.map(({ body }) => body)).toMatchObject([{ wait_ms: 10_000 }, { wait_ms: 2_000 }]);
   });
 
-  it("is overloaded, without any attempt, after the deadline of its request", async () => {
+  it("is 'overloaded', with no attempt made, if the request's deadline has already passed", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => applied(1));
     const { result } = await fake.forward({ deadline: Date.now() });
@@ -451,7 +449,7 @@ describe("the result of a write without a definite response", () => {
   });
 });
 
-describe("a replica's own routes", () => {
+describe("routes that target a specific replica", () => {
   const own = { first: "coordinator-2" } as const;
 
   it("report that the replica is stopped, for reads and writes", async () => {
@@ -494,17 +492,20 @@ describe("a replica's own routes", () => {
   it.each([
     [notLeader("coordinator-1"), "no leader responded"],
     [{ ...noLeader, detail: "this replica has applied 3 of the 9 entries" }, "has applied 3 of the 9"],
-  ])("say that the replica may be behind, and not that the group has no leader", async (declined, reason) => {
-    const fake = fakeGroup("coordinator-1");
-    fake.behave("coordinator-2", () => declined);
-    const { result } = await fake.forward({ ...own, only: true, writes: false });
-    const detail = expect.stringMatching(
-      `^coordinator-2 cannot confirm .*${reason}.*may still have a leader`,
-    );
-    expect(result).toMatchObject({ code: "no-leader", detail });
-  });
+  ])(
+    "report that the replica may be behind, rather than that the cluster has no leader",
+    async (declined, reason) => {
+      const fake = fakeGroup("coordinator-1");
+      fake.behave("coordinator-2", () => declined);
+      const { result } = await fake.forward({ ...own, only: true, writes: false });
+      const detail = expect.stringMatching(
+        `^coordinator-2 cannot confirm .*${reason}.*may still have a leader`,
+      );
+      expect(result).toMatchObject({ code: "no-leader", detail });
+    },
+  );
 
-  it("report at once that the replica has lost its storage", async () => {
+  it("report immediately that the replica has lost its storage", async () => {
     const fake = fakeGroup("coordinator-1");
     const lost = { type: "unavailable", code: "storage-lost", detail: "gone", retry_after_ms: 500 } as const;
     fake.behave("coordinator-2", () => lost);
@@ -513,7 +514,7 @@ describe("a replica's own routes", () => {
     expect(fake.calls).toHaveLength(1);
   });
 
-  it("read again from the same replica once it is back", async () => {
+  it("retry a read on the same replica until it recovers", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-2", broken);
     setTimeout(
@@ -561,16 +562,19 @@ describe("a replica that the platform reports as overloaded", () => {
   it.each([
     [overloadedError(), { type: "unavailable", code: "overloaded" }],
     [reset, { type: "outcome-unknown", overloaded: true }],
-  ])("gets one call and no probe if it leads, and the client is told at once (%s)", async (error, result) => {
-    const fake = fakeGroup("coordinator-1");
-    fake.behave("coordinator-1", () => Promise.reject(error));
-    fake.behave("coordinator-2", () => notLeader("coordinator-1"));
-    expect(await fake.forward()).toMatchObject({ result, ms: 0 });
-    expect(fake.calls.map(({ replica }) => replica)).toEqual(["coordinator-1", "coordinator-2"]);
-    expect(fake.observations).toEqual([]);
-  });
+  ])(
+    "receives one call and no probes if it is the leader, and the request fails immediately (%s)",
+    async (error, result) => {
+      const fake = fakeGroup("coordinator-1");
+      fake.behave("coordinator-1", () => Promise.reject(error));
+      fake.behave("coordinator-2", () => notLeader("coordinator-1"));
+      expect(await fake.forward()).toMatchObject({ result, ms: 0 });
+      expect(fake.calls.map(({ replica }) => replica)).toEqual(["coordinator-1", "coordinator-2"]);
+      expect(fake.observations).toEqual([]);
+    },
+  );
 
-  it("does not keep a write from another leader", async () => {
+  it("doesn't prevent a write from reaching a different leader", async () => {
     const fake = fakeGroup("coordinator-1");
     fake.behave("coordinator-1", () => Promise.reject(overloadedError()));
     fake.behave("coordinator-2", () => notLeader("coordinator-3"));
@@ -579,7 +583,7 @@ describe("a replica that the platform reports as overloaded", () => {
   });
 });
 
-it("reports a write as refused, not as unknown, if distant replicas refuse every attempt", async () => {
+it("reports no-leader instead of outcome-unknown if high-latency replicas decline every attempt of a write", async () => {
   const fake = fakeGroup();
   for (const name of NAMES) fake.behave(name, later(350, noLeader));
   expect((await fake.forward()).result).toEqual(noLeader);

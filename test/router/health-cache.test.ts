@@ -17,7 +17,7 @@ const TOKENS = JSON.stringify([
 ]);
 let groups = 0;
 
-/** What an isolate with tokens answers. */
+/** Creates fake replicas and a `get` function that calls a router with tokens configured. */
 function deployed(): {
   readonly fake: FakeGroup;
   get(path: string, headers?: Readonly<Record<string, string>>): ReturnType<typeof answer>;
@@ -45,7 +45,8 @@ describe("health checks without a token", () => {
       expect(result.map(({ status }) => status)).toEqual(result.map(() => 200));
       await vi.advanceTimersByTimeAsync(50);
     }
-    // Of each second: who leads (3), the leader's health, and health and life of the replica that was named.
+    // Six calls per second: three leader probes, the leader's health, and coordinator-2's health and
+    // liveness.
     expect(fake.observations.length).toBeLessThanOrEqual(4 * 6);
   });
 
@@ -63,7 +64,7 @@ describe("health checks without a token", () => {
     }
   });
 
-  it("respond although the request that queried the replicas was interrupted", async () => {
+  it("still respond if the request that queried the replicas was interrupted", async () => {
     const { fake, get } = deployed();
     // Replicas that never respond simulate an interrupted request, whose query never ends.
     void get("/readyz");
@@ -75,7 +76,7 @@ describe("health checks without a token", () => {
   });
 });
 
-it("a client with a token sees a prover in /health as soon as it has registered", async () => {
+it("a request with a valid token bypasses the health cache", async () => {
   const { fake, get } = deployed();
   const leaderFor = async (authorization: string): Promise<unknown> =>
     (await timed(get("/readyz", { authorization }))).result.body.leader;

@@ -1,11 +1,11 @@
-/** How the counts of a router reach a replica when no scrape comes by. */
+/** Tests how a router reports its request counters to a replica when nothing scrapes it. */
 import { afterEach, expect, test, vi } from "vitest";
 import { countRequest, reportSoon } from "../../src/router/http-metrics.ts";
 import { type Series, Totals } from "../../src/telemetry/totals.ts";
 
 afterEach(() => void vi.useRealTimers());
 
-test("many requests make one report, and counts that no replica took go with the next", async () => {
+test("batches many requests into one report, and includes undelivered counts in the next", async () => {
   vi.useFakeTimers();
   const stored = new Totals();
   let reports = 0;
@@ -22,7 +22,7 @@ test("many requests make one report, and counts that no replica took go with the
   expect(stored.counts("requests")).toEqual([[300, { method: "GET", route: "/events", status: "503" }]]);
 });
 
-test("totals keep the thousand series that have grown last", () => {
+test("totals keep the 1,000 most recently updated series", () => {
   const totals = new Totals();
   for (let nth = 0; nth < 3_000; nth++)
     totals.addAll([

@@ -1,6 +1,6 @@
 /**
- * Names in a path or a header end up in commands, and commands in the stored answers of every replica. So the router
- * refuses what is too long or has another form, and no replica hears of it.
+ * Identifiers from paths and headers end up in commands, and from there in the responses that every replica
+ * stores. The router must therefore reject overlong or malformed identifiers before calling a replica.
  */
 import { expect, test, vi } from "vitest";
 import { answer } from "./answer.ts";
@@ -46,7 +46,7 @@ test.each([
   ["POST", "/api/v1/tasks/batch", { items: [{}] }, { "idempotency-key": LONG }],
   ["PUT", "/api/v1/operations/o", { ...note, timestamp: `2027-01-31T12:00:00.${"0".repeat(5_000)}Z` }, {}],
 ] as const)(
-  "%s %s with a name of 5,000 characters is refused by the router",
+  "the router rejects %s %s with a 5,000-character identifier",
   async (method, path, body, headers) => {
     const fake = fakeGroup();
     for (const id of [CONTROLS, LONG]) {
@@ -58,7 +58,7 @@ test.each([
   },
 );
 
-test("the log names the task of a lease, but not the secret id with which others could end the lease", async () => {
+test("the request log shows a lease's task, but not the secret that would let others end the lease", async () => {
   const lines: string[] = [];
   vi.spyOn(console, "log").mockImplementation((line: string) => void lines.push(line));
   const path = "/api/v1/leases/0190b0a0-0000-7000-8000-000000000000.2.0123456789abcdef/release";

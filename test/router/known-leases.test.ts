@@ -26,7 +26,7 @@ test("returns the public data of a lease once, without its secrets", () => {
   expect(leases.take("a")).toBeUndefined();
 });
 
-test("forgets the oldest leases first", () => {
+test("evicts the oldest leases first", () => {
   const leases = new KnownLeases(2_000_000);
   for (const id of ["a", "b", "c", "d"])
     leases.granted("worker", { ...grantOf(id), public_inputs: Array(4_096).fill("7".repeat(77)) });

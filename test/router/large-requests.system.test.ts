@@ -1,4 +1,7 @@
-/** Expensive requests to the router must cause no election, although the replicas share its thread here. */
+/**
+ * Expensive requests must not trigger an election, even though the router shares its thread with the replicas
+ * in this test.
+ */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { acknowledged, allHealthy, type Cluster, ready, startCluster } from "../cluster/harness.ts";
 import { LONG_LEASES, submitTask, TestProver } from "../cluster/provers.ts";
@@ -20,10 +23,11 @@ function leaves(count: number): readonly string[] {
   return Array.from({ length: count }, () => (++content).toString(16).padStart(64, "0"));
 }
 
-describe("submissions of a thousand leaves, many at once", () => {
+describe("concurrent submissions with 1,000 leaves each", () => {
   it("are all accepted without an election", async () => {
     const before = await term();
-    // On a busy machine, the router refuses those that it cannot compute before their deadline.
+    // Retry, because on a busy machine the router rejects submissions that it can't compute before their
+    // deadline.
     const replies = await Promise.all(
       Array.from({ length: 6 }, (_, nth) =>
         acknowledged(cluster, "/api/v1/tasks/merkle", { leaves: leaves(1_000) }, `large-${nth}`),
@@ -35,7 +39,7 @@ describe("submissions of a thousand leaves, many at once", () => {
 });
 
 describe("an invalid proof of almost 5 MiB", () => {
-  it("is refused quickly because of its structure", async () => {
+  it("is rejected as malformed without triggering an election", async () => {
     const worker = new TestProver(cluster, "w", 2);
     await worker.register();
     await submitTask(cluster, { max_attempts: 1 });

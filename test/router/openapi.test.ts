@@ -1,4 +1,4 @@
-/** The description of the contract: it validates, and no route is missing from it. */
+/** Checks that the OpenAPI document is valid and covers every route. */
 import { readFile } from "node:fs/promises";
 import { createConfig, lintFromString } from "@redocly/openapi-core";
 import { describe, expect, it } from "vitest";
@@ -11,11 +11,11 @@ interface Document {
   readonly components: { readonly schemas: Readonly<Record<string, unknown>> };
 }
 
-// As it is sent.
+// Serialize the document, so that we test what clients actually receive.
 const text = JSON.stringify(openApi(routes));
 const document = JSON.parse(text) as Document;
 
-/** The rules of the specification, and those that generators need beyond it. */
+/** Lints a document against the OpenAPI specification, plus the extra rules that client generators need. */
 async function lint(source: string): Promise<readonly string[]> {
   const rules = {
     "no-ambiguous-paths": "error",
@@ -36,7 +36,7 @@ describe("the OpenAPI document", () => {
     ).toContainEqual(expect.stringContaining("no-identical-paths"));
   });
 
-  it("does not answer with a float for a field that a request has as an integer", () => {
+  it("doesn't type a response field as a float if requests type it as an integer", () => {
     const typed = (type: string, isRequest: boolean): readonly string[] =>
       Object.entries(document.components.schemas)
         .filter(([name]) => /Request$|^NewTask$/.test(name) === isRequest)
@@ -47,7 +47,7 @@ describe("the OpenAPI document", () => {
     expect(typed("number", false).filter((field) => integers.includes(field))).toEqual([]);
   });
 
-  it("has every route with a unique name", () => {
+  it("includes every route, each with a unique operationId", () => {
     const described = Object.entries(document.paths).flatMap(([path, methods]) =>
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path.replace(/(.)\/$/, "$1")}`),
     );
@@ -59,7 +59,7 @@ describe("the OpenAPI document", () => {
     expect(ids.toSorted()).toEqual([...new Set(ids)].toSorted());
   });
 
-  it("gives each JSON request a name, and each proof a type", () => {
+  it("uses a named schema for every JSON request body, and types proofs as objects", () => {
     const bodies = text.match(
       /"requestBody":\{"required":true,"content":\{"application\/json":\{"schema":\{"[^"]+"/g,
     );
@@ -79,7 +79,7 @@ describe("the OpenAPI document", () => {
   });
 });
 
-it("names the types that a generated client needs for batches, files and ranges", () => {
+it("declares the types that a generated client needs for batches, files and ranges", () => {
   const { paths, components } = JSON.parse(JSON.stringify(openApi(routes)));
   expect(components.schemas.BatchItem.required).toEqual(["circuit"]);
   expect(components.schemas.BatchItem.properties.files.additionalProperties.$ref).toMatch(/FileReference$/);

@@ -1,4 +1,4 @@
-/** The overview with a replica that hangs, and what tenants see of it. */
+/** Tests the cluster overview when a replica hangs, and which parts of it each tenant can see. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { CircuitOverview, Overview } from "../../src/api/overview.ts";
@@ -17,7 +17,7 @@ const TROIKA_TOKENS = JSON.stringify(
 );
 
 const DAY_MS = 86_400_000;
-/** By replica. Their hosts got their certificates at different times. */
+/** Each replica's certificate expiry. The hosts received their certificates at different times. */
 const CERTIFICATES: Readonly<Record<string, string>> = {
   "coordinator-1": new Date(Date.now() + 13 * DAY_MS).toISOString(),
   "coordinator-2": new Date(Date.now() + 15 * DAY_MS).toISOString(),
@@ -66,7 +66,10 @@ const NO_TASKS = {
   expired: 0,
 };
 
-/** `coordinator-1` is an old leader, `coordinator-2` the new one, and `coordinator-3` never answers. */
+/**
+ * Fetches the overview as `role`. `coordinator-1` is a deposed leader, `coordinator-2` is the new one, and
+ * `coordinator-3` never responds.
+ */
 async function overview(role: string, digests: Readonly<Record<string, string>> = {}): Promise<Overview> {
   const request = new Request("http://localhost/api/v1/overview", {
     headers: { authorization: `Bearer ${role}` },
@@ -90,7 +93,7 @@ async function overview(role: string, digests: Readonly<Record<string, string>> 
 }
 
 test.each(ROLES)(
-  "a %s gets it without the replica that hangs, from the leader of the highest term",
+  "the %s role gets the overview from the leader with the highest term, even if a replica hangs",
   async (role) => {
     const seen = await overview(role);
     expect(seen).toMatchObject({ source: "coordinator-2", leader: "coordinator-2", term: 5, asleep: false });
@@ -99,13 +102,14 @@ test.each(ROLES)(
       ["coordinator-2", undefined],
       ["coordinator-3", "replica-unreachable"],
     ]);
-    // The old leader has not heard of the new one.
+    // The old leader hasn't heard of the new one, but must still be shown as a follower.
     expect(seen.replicas.flatMap((replica) => ("role" in replica ? replica.role : []))).toEqual([
       "follower",
       "leader",
     ]);
     expect(seen.workers).toMatchObject({ total: 0 });
-    // With TENANTS=separate, only operators see what includes tasks or workers of others. Provers see which circuits have tasks.
+    // With TENANTS=separate, only operators see data that includes other tenants' tasks or workers. Provers
+    // can see which circuits have tasks.
     const { tasks, backlog, circuits, failing_workers } = seen;
     const facts = [tasks, backlog, circuits, failing_workers].map((fact) => fact !== undefined);
     const all = role === "operator";
@@ -115,7 +119,10 @@ test.each(ROLES)(
 
 const BUSY = { waiting: 1, leased: 0, provers: 1, slots: 1 };
 
-/** What a prover that is limited to `mine-*` sees, if the leader lists these circuits and omits 77. */
+/**
+ * Returns the overview for a prover token that is limited to `mine-*`, when the leader lists `circuits` and
+ * omits 77 others.
+ */
 async function limitedView(circuits: Record<string, CircuitOverview>): Promise<Overview> {
   const sha256 = createHash("sha256").update("restricted limited").digest("hex");
   const tokens = [{ name: "gpu", role: "prover", sha256, circuits: ["mine-*"] }];
@@ -136,30 +143,30 @@ async function limitedView(circuits: Record<string, CircuitOverview>): Promise<O
   return (await response.json()) as Overview;
 }
 
-test("a limited prover sees neither other circuits, nor their number, nor the errors of their tasks", async () => {
+test("a circuit-limited prover can't see other circuits, their count or their tasks' errors", async () => {
   const repair = { worker_id: "gpu.secret", error: "the last failed task was of the circuit secret" };
   const seen = await limitedView({ secret: BUSY, "mine-1": { ...BUSY, repair } });
   expect(seen.circuits).toMatchObject({ "mine-1": { ...BUSY, repair: {} } });
   expect(JSON.stringify(seen)).not.toContain("secret");
-  // Its own circuits may have tasks that the full list has no room for.
+  // The leader's list is truncated, so it may be missing some of the prover's own circuits that have tasks.
   expect(seen.circuits_omitted).toBe(1);
   expect((await limitedView({ secret: { ...BUSY, waiting: 0 } })).circuits_omitted).toBeUndefined();
 });
 
-test("it warns 14 days before a certificate expires, also if its host does not have the leader", async () => {
+test("the overview warns 14 days before a certificate expires, even on a follower's host", async () => {
   const { warnings } = await overview("operator");
   const day = CERTIFICATES["coordinator-1"]?.slice(0, 10);
   expect(warnings).toEqual([expect.stringContaining(`coordinator-1 expires on ${day}`)]);
 });
 
-test("it names hosts with different tokens, shows no digest, and leaves out hosts that report none", async () => {
+test("the overview warns about hosts with different tokens, hides the digests, and ignores hosts that report none", async () => {
   const differing = await overview("viewer", { "coordinator-1": "digest-a", "coordinator-2": "digest-b" });
   expect(differing.warnings[0]).toContain("tokens (one list on coordinator-1, another on coordinator-2)");
   expect(JSON.stringify(differing)).not.toContain("digest");
   expect((await overview("viewer", { "coordinator-1": "digest-a" })).warnings.join()).not.toContain("tokens");
 });
 
-test.each(ROLES)("a %s sees the history only if that may include the tasks of others", async (role) => {
+test.each(ROLES)("the %s role can read the history only if it may see other tenants' tasks", async (role) => {
   const fake = fakeGroup();
   for (const name of NAMES) {
     fake.observed(name, { term: 1, voters: NAMES });

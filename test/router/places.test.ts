@@ -7,7 +7,7 @@ const stalled = () => new Promise<never>(() => {});
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-test("work keeps its place however long it waits, and frees it when it fails", async () => {
+test("work keeps its permit for as long as it runs, and releases it when it fails", async () => {
   const places = new Places(1);
   const { promise, reject } = Promise.withResolvers();
   const first = places.run(() => promise);
@@ -18,7 +18,7 @@ test("work keeps its place however long it waits, and frees it when it fails", a
   expect(await places.run(async () => "done")).toBe("done");
 });
 
-test("the place of a request that the runtime has dropped with its timers becomes free", async () => {
+test("a permit is reclaimed if the runtime drops the request and its timers", async () => {
   const places = new Places(1);
   void places.run(stalled);
   vi.clearAllTimers();

@@ -1,4 +1,7 @@
-/** Any token may have proofs checked; provers wait for their completions. */
+/**
+ * Tests proof verification in the router. Any token can request a verification, so those requests must not
+ * delay provers' completions.
+ */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { proofChecks } from "../../src/router/compute/concurrency-limiter.ts";
 import { answer } from "./answer.ts";
@@ -45,7 +48,7 @@ it("while POST /api/v1/proofs/verify is busy, other checks wait and completions 
   expect(await busy).toEqual({ type: "too-busy" });
 });
 
-it("reports no negative duration of a verification if the clock is set back, so that exports stay valid", async () => {
+it("never reports a negative verification time if the clock jumps back, so that exports stay valid", async () => {
   const fake = fakeGroup("coordinator-1");
   const lease = { task_id: TASK, circuit: "noop", public_inputs: ["1"], worker_id: "w", status: "assigned" };
   const completed = { type: "completed", task_id: TASK, duplicate: false, accepted_late: false, leases: [] };

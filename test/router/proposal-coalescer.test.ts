@@ -1,4 +1,6 @@
-/** Proposals of several requests in one call, with a scripted leader and a fake clock. */
+/**
+ * Tests batching the proposals of several requests into one call, using a scripted leader and a fake clock.
+ */
 import { afterEach, beforeEach, describe, expect, it, test, vi } from "vitest";
 import { encode } from "../../src/protocol/json-text.ts";
 import type { Propose } from "../../src/protocol/rpc.ts";
@@ -13,7 +15,7 @@ afterEach(() => void vi.useRealTimers());
 interface Call {
   readonly path: string;
   readonly ids: readonly string[];
-  /** Answers with the number in each id as the index. */
+  /** Responds with success to every proposal, using its numeric ID as the log index. */
   answer(): void;
   answerWith(answer: object): void;
   fail(error?: Error): void;
@@ -23,7 +25,7 @@ const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 function leader() {
   const calls: Call[] = [];
-  /** What keeps the invocation of each request alive. */
+  /** The promises that each request has passed to `waitUntil`, by proposal ID. */
   const kept = new Map<number, Promise<unknown>[]>();
   const shared = new ProposalCoalescer();
   const transport = {
@@ -63,7 +65,7 @@ interface Options {
 }
 
 describe("a proposal", () => {
-  it("leaves at once and alone if no call is under way", async () => {
+  it("is sent immediately if no call is in flight", async () => {
     const { calls, propose } = leader();
     const answer = propose(1);
     expect(calls).toMatchObject([{ path: "/propose", ids: ["1"] }]);
@@ -71,7 +73,7 @@ describe("a proposal", () => {
     expect(await answer).toMatchObject({ index: 1 });
   });
 
-  it("waits for the end of the call under way, and then travels with the others that wait", async () => {
+  it("waits for the call in flight, and is then batched with the other queued proposals", async () => {
     const { calls, propose } = leader();
     const answers = [1, 2, 3, 4].map((id) => propose(id));
     expect(calls).toHaveLength(1);
@@ -87,7 +89,7 @@ describe("a proposal", () => {
     ]);
   });
 
-  it("does not wait for a slow call for more than 5 ms, also if no other request comes", async () => {
+  it("waits at most 5 ms for a slow call, even if no other request arrives", async () => {
     const { calls, propose } = leader();
     void propose(1);
     void propose(2);
@@ -101,7 +103,7 @@ describe("a proposal", () => {
     expect(calls[2]?.ids).toEqual(["4"]);
   });
 
-  it("has an answer of its own: another one in the same call may be refused", async () => {
+  it("succeeds even if another proposal in its batch is rejected", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const answers = [propose(2), propose(3)];
@@ -112,7 +114,7 @@ describe("a proposal", () => {
     expect(await Promise.all(answers)).toMatchObject([refused, { index: 3 }]);
   });
 
-  it("learns that the replica does not lead", async () => {
+  it("receives the not-leader response to its batch", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const answers = [propose(2), propose(3)];
@@ -123,7 +125,7 @@ describe("a proposal", () => {
     expect(await Promise.all(answers)).toEqual([notLeader, notLeader]);
   });
 
-  it("shares a call only with proposals that may wait as long for their answer", async () => {
+  it("is batched only with proposals that have the same wait_ms", async () => {
     const { calls, propose } = leader();
     void propose(1);
     void propose(2);
@@ -132,7 +134,7 @@ describe("a proposal", () => {
   });
 });
 
-test("only the last hundred of the times that clients choose are kept, and proposals that wait are still sent", async () => {
+test("keeps queues for only the last 100 wait_ms values, and still sends an evicted queue's proposals", async () => {
   const { calls, propose } = leader();
   void propose(1);
   const waiting = propose(2);
@@ -146,8 +148,8 @@ test("only the last hundred of the times that clients choose are kept, and propo
   expect(await waiting).toMatchObject({ index: 2 });
 });
 
-describe("a call", () => {
-  it("has at most 500 proposals beside the first, and a million characters", async () => {
+describe("a batched call", () => {
+  it("is limited to 501 proposals and a million characters", async () => {
     const { calls, propose } = leader();
     void propose(0);
     for (let id = 1; id <= 700; id++) void propose(id);
@@ -163,7 +165,7 @@ describe("a call", () => {
     expect(calls.slice(4).map(({ ids }) => ids.length)).toEqual([3, 1]);
   });
 
-  it("outlives the client of the request that made it, because others depend on it", async () => {
+  it("continues after the sending request's client disconnects, because other requests depend on it", async () => {
     const { calls, kept, propose } = leader();
     void propose(1);
     const client = new AbortController();
@@ -183,7 +185,7 @@ describe("a call", () => {
     await end;
   });
 
-  it("leaves out proposals whose client has gone", async () => {
+  it("omits proposals whose client has disconnected", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const gone = propose(3, { client: AbortSignal.abort() });
@@ -194,7 +196,7 @@ describe("a call", () => {
     expect(await gone).toMatchObject({ code: "overloaded" });
   });
 
-  it("is shared again after the platform has reported overload", async () => {
+  it("that fails with a platform overload error doesn't disable batching", async () => {
     const { calls, propose } = leader();
     for (const id of [1, 2, 3]) propose(id).catch(() => {});
     calls[0]?.answer();
@@ -205,7 +207,7 @@ describe("a call", () => {
     expect(calls.slice(2).map(({ ids }) => ids)).toEqual([["4", "5", "6"]]);
   });
 
-  it("fails for all its proposals, which are then sent singly for ten seconds, in case the replica is older", async () => {
+  it("that fails rejects all its proposals and disables batching for ten seconds, in case the replica is older", async () => {
     const { calls, propose } = leader();
     void propose(1);
     const failing = [propose(2), propose(3)].map((answer) => answer.catch(({ message }: Error) => message));

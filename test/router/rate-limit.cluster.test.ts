@@ -1,4 +1,4 @@
-/** The rate limit: its buckets alone, and in a real Worker. */
+/** Tests the rate limiter's token buckets, both in isolation and in a real Worker. */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { clientNetwork, RateLimit } from "../../src/router/middleware/rate-limit.ts";
@@ -68,10 +68,10 @@ describe("a Worker with a limit", () => {
   });
   afterAll(() => cluster.stop());
 
-  it("refuses a token that exceeds it with 429 and Retry-After, and serves the others", async () => {
+  it("rejects a token that exceeds it with 429 and Retry-After, and still serves other tokens", async () => {
     const answers = await Promise.all(
       Array.from({ length: 40 }, (_, i) =>
-        // From several addresses, because the limit is per token.
+        // Use a different address for each request, so that only the per-token limit applies.
         cluster.post("/events", event("Many", { i }), {
           ...bearer("ada"),
           "cf-connecting-ip": `192.0.2.${i}`,
@@ -81,7 +81,7 @@ describe("a Worker with a limit", () => {
     const limited = answers.filter(({ status }) => status === 429);
     const done = answers.filter(({ status }) => status === 200);
     expect(limited.length + done.length).toBe(40);
-    // The burst, and what came back while they were sent.
+    // Expect the burst, plus whatever was refilled while the requests were being sent.
     expect(done.length).toBeGreaterThanOrEqual(20);
     expect(done.length).toBeLessThan(30);
     for (const { headers, body } of limited) {
@@ -95,7 +95,7 @@ describe("a Worker with a limit", () => {
     expect(body.count).toBe(done.length);
   });
 
-  it("limits an address also for invalid tokens, and no other address", async () => {
+  it("rate-limits an address that sends invalid tokens, without affecting other addresses", async () => {
     const guess = (address: string) =>
       cluster.json("/status", { headers: { ...bearer("guess"), "cf-connecting-ip": address } });
     const answers = await Promise.all(Array.from({ length: 40 }, () => guess("203.0.113.7")));

@@ -1,4 +1,4 @@
-/** How much of a body the router reads if the response does not depend on it. */
+/** Tests how much of a request body the router reads when the response doesn't depend on it. */
 import { expect, it } from "vitest";
 import { answer } from "./answer.ts";
 import { fakeGroup } from "./fake-group.ts";
@@ -6,7 +6,7 @@ import { fakeGroup } from "./fake-group.ts";
 const TOKENS = JSON.stringify([{ name: "o", role: "operator", sha256: "0".repeat(64) }]);
 const MIB = 1_048_576;
 
-it("without a token, 1 MiB of a large body is read before the 401, and the rest is refused", async () => {
+it("without a token, the router reads 1 MiB of a large body, cancels the rest and returns 401", async () => {
   const piece = new Uint8Array(65_536);
   let sent = 0;
   let cancelled = false;
@@ -26,7 +26,7 @@ it("without a token, 1 MiB of a large body is read before the 401, and the rest 
   expect(sent).toBeLessThan(2 * MIB);
 });
 
-it("where no token is needed, all of a refused part is read, so that the answer arrives", async () => {
+it("when tokens aren't required, the router drains a rejected file part so that the response arrives", async () => {
   let left = 8;
   const body = new ReadableStream<Uint8Array>({
     pull: (controller) => (left-- > 0 ? controller.enqueue(new Uint8Array(MIB)) : controller.close()),

@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-describe("a completion that a client without a lease repeats", () => {
+describe("a completion replayed by a client that doesn't hold the lease", () => {
   it("returns none of the worker's leases, and grants no new ones", async () => {
     const worker = new TestProver(cluster, "victim", 3);
     await worker.register();
@@ -140,7 +140,7 @@ describe("the log of a busy cluster", () => {
     expect((await worker.complete(wrong.lease_id, proved)).status).toBe(422);
     expect((await worker.fail(failed.lease_id, { message: "ba5e1355 in a message" })).status).toBe(200);
     expect((await worker.release(released.lease_id)).status).toBe(200);
-    // Refused values are not logged either, in body or query.
+    // Rejected values must not be logged either, whether they are in the body or the query.
     await cluster.post("/api/v1/tasks/merkle", '{"leaves":["ba5e1355zz"]}');
     await cluster.post("/api/v1/tasks/merkle", '{"leaves":["ba5e1355",');
     await cluster.json("/api/v1/tasks?worker_id=ba5e1355");
@@ -153,7 +153,9 @@ describe("the log of a busy cluster", () => {
   });
 });
 
-/** Every string and number in it that is long enough to be looked for. */
+/**
+ * Returns every string and number in `value` that is long enough to search for without accidental matches.
+ */
 function longParts(value: unknown): readonly string[] {
   if (typeof value === "object" && value !== null) return Object.values(value).flatMap(longParts);
   const text = String(value);
@@ -161,7 +163,7 @@ function longParts(value: unknown): readonly string[] {
 }
 
 describe.each([...circuits.keys()])("the private input of %s", (circuit) => {
-  it("is in no response to other clients and in no log, also if the task fails", async () => {
+  it("never appears in logs or in responses to other clients, even if the task fails", async () => {
     const input = sampleOf(circuit);
     const { status, body, text } = await cluster.post(`/api/v1/tasks/${circuit}`, {
       ...input,

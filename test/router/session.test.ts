@@ -1,4 +1,7 @@
-/** The first answers that a new client needs: where the dashboard is, and what a token may do. */
+/**
+ * Tests the first things that a new client needs: the redirect to the dashboard, and the session that
+ * describes its token.
+ */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { VERSION } from "../../src/config/version.ts";
@@ -27,7 +30,7 @@ async function session(env: RouterOptions["env"], headers: Record<string, string
   return rest;
 }
 
-test.each(ROLES)("the session of a %s names its token and role", async (role) => {
+test.each(ROLES)("the session reports the token's name and its %s role", async (role) => {
   const shown = await session({ TROIKA_TOKENS }, { authorization: `Bearer ${role}` });
   expect(shown).toEqual({ token: `a-${role}`, role, faults: false, version: VERSION, file_extensions: true });
 });
@@ -45,7 +48,7 @@ test.each([
   ["/", "/dashboard"],
   ["/replicas/coordinator-2", "/replicas/coordinator-2/dashboard"],
   ["/replicas/coordinator-2/", "/replicas/coordinator-2/dashboard"],
-])("a browser at %s is sent to %s", async (path, dashboard) => {
+])("a browser is redirected from %s to %s", async (path, dashboard) => {
   const url = new URL(path, "http://localhost");
   const fake = fakeGroup();
   fake.observed("coordinator-2", {});
@@ -68,7 +71,7 @@ test.each([
 });
 
 test.each(["constructor", "toString", "page.html", "__proto__"])(
-  "the dashboard has no file %s",
+  "/dashboard/%s returns 404",
   async (file) => {
     const { status, body } = await answer(fakeGroup(), `/dashboard/${file}`);
     expect([status, body.code]).toEqual([404, "not-found"]);

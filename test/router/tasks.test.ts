@@ -1,4 +1,4 @@
-/** `GET /api/v1/tasks/{id}?wait=` as the router sees it. */
+/** Tests how the router handles long polls of `GET /api/v1/tasks/{id}?wait=`. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Read } from "../../src/protocol/rpc.ts";
 import { answer } from "./answer.ts";
@@ -18,7 +18,10 @@ function taskThat(status: string) {
   return { type: "answer", applied_index: 1, result };
 }
 
-/** Holds a read that may wait until the task ends, `ends_ms` after the test began. */
+/**
+ * Scripts a replica that holds a long poll until the task completes, `ends_ms` from now, or until the poll
+ * times out.
+ */
 function holding(ends_ms: number): Behaviour {
   const ends_at = Date.now() + ends_ms;
   return async ({ body }) => {

@@ -1,4 +1,7 @@
-/** What the cluster keeps of a worker's measurements: peak memory, the allowance for a load, and a circuit's usual time. */
+/**
+ * Tests the measurements that the cluster stores from workers: peak memory, the extra time allowed for
+ * loading a key, and a circuit's usual proving time.
+ */
 import { describe, expect, test } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";
@@ -31,7 +34,7 @@ function fleet(v = RULES_VERSION) {
 }
 
 describe("an attempt that loads a key", () => {
-  test("times out later by its allowance, which further heartbeats do not raise", () => {
+  test("has its time limit extended by the load allowance, which later heartbeats can't raise", () => {
     const { machine, begin, heartbeat } = fleet();
     const { lease_id } = begin("a", 60_000);
     expect(heartbeat(lease_id, 90_000)).toEqual([]);
@@ -42,14 +45,14 @@ describe("an attempt that loads a key", () => {
     );
   });
 
-  test("has no allowance under rules 9, and its heartbeats cost no log entries", () => {
+  test("gets no allowance in state machine version 9, and its heartbeats add no log entries", () => {
     const { machine, begin, heartbeat } = fleet(9);
     expect(heartbeat(begin("a", 60_000).lease_id, 60_000)).toEqual([]);
     expect(machine.coordinator.leases.deadlines.nextAfter(START)).toBe(START + 5_000);
   });
 });
 
-test("the usual time leaves out loads and failures", () => {
+test("the usual proving time ignores attempts that loaded a key or failed", () => {
   const { machine, begin, usual } = fleet();
   const loading = begin("a", 60_000);
   machine.pass(40_000);
@@ -62,7 +65,7 @@ test("the usual time leaves out loads and failures", () => {
   expect(usual()).toBe(2_000);
 });
 
-test("the usual time of rules 9 outlasts the upgrade", () => {
+test("the usual proving time survives an upgrade from state machine version 9", () => {
   const { machine, begin, usual } = fleet(9);
   const { lease_id } = begin("a");
   machine.pass(2_000);
@@ -76,7 +79,7 @@ test.each([
   { type: "complete-lease", proof: {}, proof_digest: "p" },
   { type: "reject-proof", reason: "wrong" },
   { type: "fail-lease", error_code: "exit-2", message: "", retryable: true },
-] as const)("$type records the peak memory, but not under rules 9", (end) => {
+] as const)("$type records the peak memory, except in state machine version 9", (end) => {
   const recorded = [RULES_VERSION, 9].map((v) => {
     const { machine, begin } = fleet(v);
     machine.apply({ ...end, ...begin("a"), peak_memory_bytes: 7e10 });

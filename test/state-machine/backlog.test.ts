@@ -1,6 +1,6 @@
 /**
- * The limit of the backlog. The leader checks it before it appends a submission; replicas do not check it when they
- * apply one.
+ * Tests the backlog limit. The leader checks it before appending a submission, and replicas don't check it
+ * again when they apply the entry.
  */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { ClientKey, SubmitTask } from "../../src/state-machine/index.ts";
@@ -43,7 +43,7 @@ describe("the backlog", () => {
     expect(new Machine(machine.records).coordinator.counts.backlog).toEqual({ tasks: 1, bytes: 100 });
   });
 
-  test("refuses tasks above the limit in number or bytes, and names the limit", () => {
+  test("rejects tasks over the count or byte limit, and reports the limit", () => {
     submit(submission("a"));
     submit(submission("b"));
     const next = submission("c");
@@ -55,7 +55,7 @@ describe("the backlog", () => {
     );
   });
 
-  test("accepts repeats at the limit: the same content, idempotency key or command", () => {
+  test("accepts duplicates when full, whether matched by content, idempotency key or command ID", () => {
     const key = { scope: "s", key: "k", digest: "d" };
     const first = submission("a", {}, key);
     submit(first);
@@ -69,7 +69,7 @@ describe("the backlog", () => {
   test.each([
     ["a thousand usual", { labels: 8, workers: 1_000 }],
     ["a hundred very large", { labels: 100, workers: 100 }],
-  ])("of a full group can be processed: %s workers may register", (_, row) => {
+  ])("can still be drained when storage is full, because %s workers may register", (_, row) => {
     const full = "the state is full";
     const limits = { tasks: 1_000, bytes: 1_000_000, full };
     const labels = Object.fromEntries(Array.from({ length: row.labels }, (_, nth) => [nth, "x".repeat(200)]));
@@ -83,7 +83,7 @@ describe("the backlog", () => {
     expect(machine.coordinator.backlogRefusal(registration, limits)).toBe(full);
   });
 
-  test("refuses only submissions", () => {
+  test("doesn't reject commands that add no tasks", () => {
     submit(submission("a"));
     const drain = { v: 1, id: "d", type: "drain-worker", worker_id: "w" } as const;
     expect(machine.coordinator.backlogRefusal(drain, { tasks: 0, bytes: 0 })).toBeUndefined();

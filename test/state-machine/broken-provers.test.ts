@@ -1,4 +1,4 @@
-/** What the queries say about machines that fail task after task. */
+/** Tests how queries report workers that fail one task after another. */
 import { describe, expect, test } from "vitest";
 import type { QueryAnswers } from "../../src/state-machine/index.ts";
 import { Machine } from "./machine.ts";
@@ -9,7 +9,7 @@ class Fleet extends Machine {
     return this;
   }
 
-  /** The worker takes so many tasks in turn, and each attempt lasts a second. */
+  /** Runs `count` one-second attempts on the worker, one at a time, each with the outcome `end`. */
   work(worker_id: string, count: number, end: "proof" | "failure" | "final error"): this {
     for (let nth = 0; nth < count; nth++) {
       const [lease_id = ""] = this.grant(worker_id, 1);
@@ -41,7 +41,7 @@ describe("a circuit", () => {
     ["failure", 2, 3],
     ["final error", 9, 1],
   ] as const)(
-    "whose only prover ends every attempt with a %s has no time left, but the error",
+    "whose only prover ends every attempt with a %s reports the error instead of an estimated finish time",
     (end, few, more) => {
       const fleet = fleetOf("gpu").work("gpu", few, end);
       expect(fleet.workload()?.finish_ms).toBeGreaterThan(0);
@@ -55,13 +55,13 @@ describe("a circuit", () => {
     },
   );
 
-  test("with a good and a broken prover takes the time of the good one", () => {
+  test("with a healthy and a broken prover bases its estimate on the healthy one", () => {
     const fleet = fleetOf("good", "broken").work("broken", 10, "final error");
     expect(fleet.workload()).toMatchObject({ finish_ms: 39_000 });
   });
 });
 
-test("ten final errors in a row flag a worker until its next proof, and withhold no task from it", () => {
+test("ten consecutive non-retryable errors flag a worker until its next proof, but don't pause it", () => {
   const fleet = fleetOf("gpu").work("gpu", 9, "final error");
   const flags = () => [fleet.coordinator.failingWorkers, fleet.worker("gpu")?.failing];
   expect(flags()).toEqual([0, undefined]);
@@ -72,7 +72,7 @@ test("ten final errors in a row flag a worker until its next proof, and withhold
   expect(flags()).toEqual([0, undefined]);
 });
 
-test("a pool's name selects the tasks of its commands, also after it has left, and none of another machine", () => {
+test("filtering by a pool's name matches only its own workers' tasks, even after they are removed", () => {
   const fleet = new Fleet().add(4);
   const ids = ["gpu", "gpu.merkle", "gpu.example.com", "gpu-2"];
   for (const worker_id of ids) {

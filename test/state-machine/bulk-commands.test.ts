@@ -37,7 +37,7 @@ describe("a batch", () => {
     });
   });
 
-  test("gives each task a unique sequence number, also before later tasks", () => {
+  test("gives its tasks unique, increasing sequence numbers, which later tasks continue", () => {
     const machine = new Machine();
     machine.submit({ task_id: "before" });
     batch(
@@ -60,7 +60,7 @@ describe("a batch", () => {
     ).toEqual(order);
   });
 
-  test("with an idempotency key returns its first result again", () => {
+  test("with a reused idempotency key returns the original result", () => {
     const machine = new Machine();
     const first = batch(machine, [{ task_id: "a" }, { task_id: "b" }], "k");
     expect(batch(machine, [{ task_id: "c" }, { task_id: "d" }], "k")).toEqual(first);
@@ -110,7 +110,7 @@ describe("a bulk change", () => {
     return cursor === undefined ? items : [...items, ...found(machine, action, { ...filter, cursor })];
   }
 
-  test("finds the tasks that it can change by filter: open ones first, each newest first", () => {
+  test("selects eligible tasks by filter, unfinished ones first and then by newest", () => {
     const machine = mixed();
     expect(found(machine, "cancel")).toEqual(["delayed", "waits", "held"]);
     expect(found(machine, "retry")).toEqual(["delayed", "failed"]);
@@ -131,7 +131,7 @@ describe("a bulk change", () => {
     expect(machine.coordinator.counts.tasks).toMatchObject({ pending: 3, cancelled: 1, completed: 1 });
   });
 
-  test("with retries counts towards the backlog limit", () => {
+  test("counts toward the backlog limit if it retries tasks", () => {
     const machine = mixed();
     const command = { v: 1, id: "c", type: "change-tasks", task_ids: ["failed", "completed"] } as const;
     const limits = { tasks: 3, bytes: 1_000 };
@@ -142,8 +142,8 @@ describe("a bulk change", () => {
   });
 });
 
-describe("a task that ended long ago", () => {
-  test("is deleted with its content, the oldest first, in bounded steps", () => {
+describe("a finished task past its retention period", () => {
+  test("is deleted along with its content index entry, oldest first and in bounded steps", () => {
     const machine = new Machine();
     machine.register("w", { slots: 200 });
     for (let at = 0; at < 150; at++) machine.submit({ task_id: `t${at}` });
@@ -178,7 +178,7 @@ describe("a task that ended long ago", () => {
     });
   });
 
-  test("is not deleted while it is open again, and its retention starts when it ends again", () => {
+  test("isn't deleted while it is being retried, and its retention restarts when it finishes again", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
@@ -195,7 +195,7 @@ describe("a task that ended long ago", () => {
     expect(machine.coordinator.task("a")).toBeUndefined();
   });
 
-  test("is kept for the retention time after its last end", () => {
+  test("is retained based on when it last finished", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
@@ -208,7 +208,7 @@ describe("a task that ended long ago", () => {
     expect(machine.coordinator.task("a")).toBeUndefined();
   });
 
-  test("does not release the content if another task has it now", () => {
+  test("doesn't remove a content index entry that now belongs to another task", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", content_hash: "same" });
     machine.apply({ type: "cancel-task", task_id: "a" });

@@ -1,4 +1,7 @@
-/** Registered circuits: a name keeps its meaning forever, and what is retired takes no new tasks. */
+/**
+ * Tests registered circuits. A name is permanently bound to its key, and a retired circuit accepts no new
+ * tasks.
+ */
 import { describe, expect, test } from "vitest";
 import { CIRCUIT_NAMES_MAX, CIRCUITS_MAX } from "../../src/state-machine/apply/circuits.ts";
 import type { Outcome, Refused } from "../../src/state-machine/index.ts";
@@ -23,8 +26,8 @@ function shown(machine: Machine): unknown {
   return machine.coordinator.query({ type: "circuit", name: "age" });
 }
 
-describe("a name", () => {
-  test("is registered once; the same again may bring other URLs", () => {
+describe("a circuit name", () => {
+  test("can be registered again with the same key to update its URLs", () => {
     const machine = machineWithCircuit();
     expect(machine.apply(putCircuit("age", { url: "moved" })).outcome).toEqual({
       type: "circuit-put",
@@ -50,7 +53,7 @@ describe("a name", () => {
     );
   });
 
-  test("is refused beyond the limits for circuits and for names, and retiring a circuit frees no name", () => {
+  test("is rejected at the circuit limit or the name limit, and retiring a circuit doesn't free its name", () => {
     const machine = new Machine();
     const fill = (from: number, to: number, retire: boolean): void => {
       for (let at = from; at < to; at++) {
@@ -73,7 +76,7 @@ describe("a name", () => {
 });
 
 describe("a task", () => {
-  test("is refused when it is applied, if its circuit is unknown or retired", () => {
+  test("is rejected at apply time if its circuit is unknown or retired", () => {
     const machine = new Machine();
     expect(codeOf(machine.submit({ task_id: "a", ...REGISTERED }))).toBe("circuit-unknown");
     machine.apply(putCircuit("age"));
@@ -91,7 +94,7 @@ describe("a task", () => {
     });
   });
 
-  test("has the signals that its prover determined, and the output, when it is completed", () => {
+  test("stores the public inputs and values that its prover computed", () => {
     const machine = machineWithCircuit();
     machine.submit({ task_id: "a", ...REGISTERED, context: "77" });
     const granted = machine.apply({
@@ -116,7 +119,7 @@ describe("a task", () => {
     expect(machine.task("a")).toMatchObject({ public_inputs: ["5", "6"], public_values: "0x07" });
   });
 
-  test("that is open when its circuit is retired keeps the key for its proof, and cannot be retried then", () => {
+  test("can still be proved after its circuit is retired, but can't be retried", () => {
     const machine = machineWithCircuit();
     for (const task_id of ["a", "b"]) machine.submit({ task_id, ...REGISTERED, max_attempts: 1 });
     machine.apply({ type: "retire-circuit", name: "age" });
@@ -131,7 +134,7 @@ describe("a task", () => {
   });
 });
 
-describe("the calculators of accepted proofs", () => {
+describe("the witness calculators of accepted proofs", () => {
   function prove(machine: Machine, calculator: string): void {
     machine.submit({ ...REGISTERED, task_id: `t${machine.log.length}` });
     const [lease_id = ""] = machine.grant("w", 1);
@@ -146,7 +149,7 @@ describe("the calculators of accepted proofs", () => {
     expect(outcome.type).toBe("completed");
   }
 
-  test("are listed once each up to a bound, stay when the URLs change, and go with the circuit", () => {
+  test("are deduplicated and capped, survive a URL change, and are dropped when the circuit is retired", () => {
     const machine = machineWithCircuit();
     const all = Array.from({ length: CALCULATORS_MAX + 1 }, (_, n) => `c${n}`);
     for (const calculator of [...all, "c5"]) prove(machine, calculator);
@@ -156,7 +159,7 @@ describe("the calculators of accepted proofs", () => {
     expect(machine.records.get("circuits", "age")).not.toHaveProperty("calculators");
   });
 
-  test("are neither stored nor imported by rules 12", () => {
+  test("aren't stored or imported in state machine version 12", () => {
     const machine = new Machine();
     machine.v = 12;
     machine.apply(putCircuit("age"));
@@ -183,7 +186,7 @@ describe("an input list", () => {
     expect(machine.coordinator.query({ type: "circuits", limit: 1 })).not.toHaveProperty("items.0.inputs");
   });
 
-  test("is neither stored nor imported by rules 13", () => {
+  test("isn't stored or imported in state machine version 13", () => {
     const machine = new Machine();
     machine.v = 13;
     expect(machine.apply(Object.assign(putCircuit("age"), { inputs })).outcome.type).toBe("circuit-put");
@@ -192,8 +195,8 @@ describe("an input list", () => {
   });
 });
 
-describe("the list", () => {
-  test("has every circuit with a definition, without keys, page by page", () => {
+describe("the circuit list", () => {
+  test("pages through the active circuits and omits their keys", () => {
     const machine = new Machine();
     for (const name of ["c", "a", "b", "d"]) machine.apply(putCircuit(name));
     machine.apply({ type: "retire-circuit", name: "b" });
@@ -215,7 +218,7 @@ describe("the list", () => {
   });
 });
 
-test("a line of an import with a circuit is refused by the rules of older code, whose replicas refuse it", () => {
+test("importing a circuit is rejected before state machine version 4, as it is on older replicas", () => {
   const machine = new Machine();
   const export_id = "2f1c1f0e-6f0a-4b43-9f2e-0c4a0a8c8f01";
   const place = { export_id, cluster_id: "c", applied_index: 1, applied_time: 1, events_forgotten: 0 };

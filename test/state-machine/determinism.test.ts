@@ -1,7 +1,7 @@
 /**
- * The same commands give the same results and records, also if the state machine is restored from its records at any
- * time, and `takeChanges` lists all changed records. As with tables, records are restored from JSON, in another order
- * and without ended tasks.
+ * Checks that the same commands produce the same results and records, even if the state machine is restored
+ * from its records at any point, and that `takeChanges` lists every changed record. To mimic the real tables,
+ * records are restored from JSON, in a different order and without finished tasks.
  */
 import { expect, test } from "vitest";
 import type { Records, Table } from "../../src/state-machine/index.ts";
@@ -12,7 +12,7 @@ import { contents, type Entry, Machine, TABLES } from "./machine.ts";
 
 const ENDED = new Set(["completed", "failed", "cancelled", "expired"]);
 
-/** What a start finds in the tables. */
+/** Returns the records as a restarting replica would load them from its tables. */
 function asStored(stored: Records): Records {
   const records = createMemoryRecords();
   for (const table of TABLES)
@@ -42,7 +42,7 @@ function checkpoint(machine: Machine, tables: Records): void {
   }
 }
 
-/** Applies the log with checkpoints and restarts where the plan says so. */
+/** Applies the log, with checkpoints and restarts at the points that `plan` specifies. */
 function replay(log: readonly Entry[], plan: readonly ("go on" | "checkpoint" | "restart")[]) {
   const tables = createMemoryRecords();
   let machine = new Machine();

@@ -8,10 +8,10 @@ import { Machine } from "./machine.ts";
 const RUN_MS: Readonly<Record<string, number>> = { range: 1_000, merkle: 10_000, credential: 60_000 };
 const ALL = Object.keys(RUN_MS);
 
-/** Workers with one slot each that prove without a pause, as long as there is something to prove. */
+/** Simulates single-slot workers that prove back to back for as long as there are tasks. */
 class Floor {
   readonly machine = new Machine();
-  /** Milliseconds of provers' time that each circuit was given. */
+  /** The proving time that each circuit has received, in milliseconds. */
   readonly given: Record<string, number> = {};
   readonly #busy = new Map<string, { readonly until: number; readonly lease_id: string }>();
   readonly #workers: readonly string[];
@@ -29,7 +29,7 @@ class Floor {
     return `${circuit}-${this.#tasks}`;
   }
 
-  /** Goes on for `ms`, or until `holds`; gives how long that took. */
+  /** Runs the simulation for `ms`, or until `holds` returns true. Returns the elapsed time. */
   run(ms: number, holds: () => boolean = () => false): number {
     const { machine } = this;
     const began = machine.time;
@@ -61,7 +61,7 @@ class Floor {
 }
 
 describe("a short proof", () => {
-  test("goes next although many long ones have waited before it", () => {
+  test("is scheduled next even if many long ones were queued first", () => {
     const floor = new Floor({ w: ALL });
     floor.submit("credential", 500);
     floor.run(4 * 3_600_000);
@@ -79,7 +79,7 @@ describe("a short proof", () => {
     expect(credential / range).toBeLessThan(1.1);
   });
 
-  test("goes next also if its circuit had no tasks for hours", () => {
+  test("is scheduled next even if its circuit has had no tasks for hours", () => {
     const floor = new Floor({ only: ["credential"], both: ["credential", "range"] });
     floor.submit("range", 10);
     floor.run(60_000);
@@ -171,7 +171,7 @@ test("every circuit gets its turn within a bounded time, with any priorities and
   );
 });
 
-test("a log from before circuits shared time replays to the same leases, and the first new grant switches to the new rules", () => {
+test("a log from before fair queueing replays to the same leases, and the first newer grant enables fair queueing", () => {
   const machine = new Machine();
   machine.v = 2;
   machine.register("w", { slots: 9, circuits: ["merkle", "range"] });

@@ -16,7 +16,7 @@ function opened(feed: FeedReader, after: string | undefined, reports: boolean): 
   return cursor;
 }
 
-/** Everything from the cursor on, in pieces of `size`. */
+/** Reads every event after the cursor, in pages of `size`. */
 function readAll(feed: FeedReader, cursor: FeedCursor, size = 7) {
   const items: { id: string; index: number; text: string }[] = [];
   for (let at = cursor; ; ) {
@@ -55,7 +55,7 @@ test("changes of tasks, workers, operations and members are reported without sec
   const task = { task_id: "t", circuit: "merkle" };
   const held = { ...task, attempt: 1, worker_id: "w" };
   const undated = systemOf(items).map(([name, { at, ...body }]) => {
-    // The founding members are in no log entry.
+    // The initial members have no timestamp, because no log entry adds them.
     expect(at).toBe(name === "member.joined" ? undefined : "2026-01-01T00:00:00.000Z");
     return [name, body];
   });
@@ -132,7 +132,7 @@ test("a cursor is valid with and without system events", () => {
   expect(ids("9", false)).toEqual([]);
 });
 
-test("a replica that lags repeats no events to a reader from a replica with newer ones", () => {
+test("a lagging replica doesn't resend events that the reader already got from another replica", () => {
   const begun = (): Machine => {
     const machine = new Machine();
     append(machine, 1);

@@ -1,4 +1,4 @@
-/** Tasks that wait for others. */
+/** Tests pipelines, in which tasks depend on other tasks. */
 import { expect, test } from "vitest";
 import type { TaskView } from "../../src/state-machine/index.ts";
 import { Graphs, settle } from "./graphs.ts";
@@ -6,7 +6,7 @@ import { contentsOf } from "./machine.ts";
 
 const DAY_MS = 86_400_000;
 
-test("a child is blocked until all parents are completed, says which it awaits, and is no waiting work", () => {
+test("a child is blocked until all its parents complete, lists the remaining ones, and doesn't count as demand", () => {
   const m = Graphs.begun();
   m.add("a");
   m.add("b");
@@ -25,7 +25,7 @@ test("a child is blocked until all parents are completed, says which it awaits, 
   });
 });
 
-test("a released child goes before the leaves of a later graph, and only to a worker that can fetch results", () => {
+test("an unblocked child is leased before later tasks, and only to a worker that can fetch its parents' results", () => {
   const m = Graphs.begun();
   m.add("a");
   m.add("child", ["a"]);
@@ -48,7 +48,7 @@ test("a blocked task keeps its delay and its deadline", () => {
   expect(m.statuses("delayed", "urgent")).toEqual(["scheduled", "expired"]);
 });
 
-test("the parent of another token answers like an unknown one, also for an operator", () => {
+test("a parent owned by another token is reported as not found, even to an operator", () => {
   const m = Graphs.begun();
   m.add("a", [], {}, { owner: "ann" });
   const answer = m.add("child", ["a"], {}, { owner: "root", operator: true });
@@ -56,7 +56,7 @@ test("the parent of another token answers like an unknown one, also for an opera
   expect(Graphs.begun().add("child", ["a"], {}, { owner: "root" })).toEqual(answer);
 });
 
-test("a prover may read a result only while it holds a child", () => {
+test("a prover can read a parent's result only while it holds the child's lease", () => {
   const m = Graphs.begun();
   const [ann, by] = [{ owner: "ann" }, { owner: "gpu" }];
   m.add("a", [], {}, ann);
@@ -76,7 +76,7 @@ test("a prover may read a result only while it holds a child", () => {
   expect(read()).toBeNull();
 });
 
-test("descendants fail with the first cause, other branches go on, and a retry reaches the ancestors", () => {
+test("descendants fail with the root cause, unrelated tasks continue, and a retry includes the ancestors", () => {
   const m = Graphs.begun();
   m.chain(3);
   m.add("sibling", ["t0"]);
@@ -106,7 +106,7 @@ test.each(["deleted", "submitted again"])("a retry changes nothing if an ancesto
   expect(m.statuses("t1", "t2")).toEqual(["failed", "failed"]);
 });
 
-test("a retry fails again if a far ancestor is gone", () => {
+test("a retried task fails again if a distant ancestor was deleted", () => {
   const m = Graphs.begun();
   m.chain(500);
   m.change("cancel-task", "t0");
@@ -121,7 +121,7 @@ test("a retry fails again if a far ancestor is gone", () => {
   expect(m.coordinator.counts.backlog.tasks).toBe(0);
 });
 
-test("a retry comes to an end if many parents fail again at an obstacle", () => {
+test("a retry terminates if many parents fail again because their shared ancestor was deleted", () => {
   const m = Graphs.begun();
   const parents = Array.from({ length: 256 }, (_, nth) => `p${nth}`);
   m.add("setup");
@@ -140,7 +140,7 @@ test("a retry comes to an end if many parents fail again at an obstacle", () => 
   expect(m.coordinator.counts.backlog.tasks).toBe(0);
 });
 
-test("a retry in slices reaches all parents, but does not undo a cancellation that follows it", () => {
+test("a retry that spans several entries reaches all parents, but doesn't undo a later cancellation", () => {
   const m = Graphs.begun();
   const parents = Array.from({ length: 256 }, (_, nth) => `p${nth}`);
   for (const parent of parents) m.add(parent);
@@ -159,7 +159,7 @@ test("a retry in slices reaches all parents, but does not undo a cancellation th
   expect(m.statuses("p0", "root")).toEqual(["cancelled", "failed"]);
 });
 
-test("a late result revives no descendant", () => {
+test("a parent's late result doesn't revive its failed descendants", () => {
   const m = Graphs.begun();
   m.add("a", [], { max_attempts: 1 });
   m.add("child", ["a"]);
@@ -172,7 +172,7 @@ test("a late result revives no descendant", () => {
   expect(m.change("retry-task", "child")).toMatchObject({ status: "pending" });
 });
 
-test("an open child keeps its parent from retention and deletion, and both go together afterwards", () => {
+test("an unfinished child protects its parent from deletion, and retention later removes both together", () => {
   const m = Graphs.begun();
   m.chain(2);
   m.prove();
@@ -198,7 +198,7 @@ test("an open child keeps its parent from retention and deletion, and both go to
   expect(contentsOf(m.records, "tasks") + contentsOf(m.records, "children")).toBe("");
 });
 
-test("an import keeps old parents for their children, and does the steps that the export had left", () => {
+test("an import retains old parents for their children, and resumes the pipeline's pending steps", () => {
   const m = Graphs.begun();
   m.chain(3);
   m.complete(m.grant("w", 1)[0] ?? "", "w");
@@ -213,7 +213,7 @@ test("an import keeps old parents for their children, and does the steps that th
   expect([...copy.prove(), ...copy.prove()]).toEqual(["t1", "t2"]);
 });
 
-test("retention gives up an import that has paused for as long as tasks are kept", () => {
+test("an import is abandoned once it has stalled for the retention period", () => {
   const m = Graphs.begun();
   m.add("secret");
   m.change("cancel-task", "secret");
@@ -243,7 +243,7 @@ test("no parent can be deleted while its children are still to be imported", () 
   expect(copy.statuses("t0", "t1")).toEqual(["completed", "pending"]);
 });
 
-/** Imports the export with other fields in the record of one task. */
+/** Exports `m` and imports it into a new state machine, overriding `fields` in one task's record. */
 function importedWith(m: Graphs, task_id: string, fields: object): Graphs {
   const copy = new Graphs();
   for (const line of m.exported()) {
@@ -256,7 +256,7 @@ function importedWith(m: Graphs, task_id: string, fields: object): Graphs {
 }
 
 test.each([[[]], [["a"]]])(
-  "an imported child awaits all its parents, even if its line names %j",
+  "an imported child waits for all its parents, even if its record lists only %j",
   (awaits) => {
     const m = Graphs.begun();
     m.add("a");
@@ -268,7 +268,7 @@ test.each([[[]], [["a"]]])(
   },
 );
 
-test("an imported task that names a younger task as its parent cannot be retried", () => {
+test("an imported task whose parent is newer than itself can't be retried", () => {
   const m = Graphs.begun();
   m.add("child");
   m.add("younger");
@@ -277,7 +277,7 @@ test("an imported task that names a younger task as its parent cannot be retried
   expect(copy.change("retry-task", "child")).toMatchObject({ code: "task-conflict" });
 });
 
-test("many children and a long chain change in slices, also across restarts", () => {
+test("wide and deep pipelines are updated in bounded steps, even across restarts", () => {
   let m = Graphs.begun();
   m.chain(1_000);
   for (let nth = 0; nth < 1_000; nth++) m.add(`c${nth}`, ["t0"]);

@@ -1,4 +1,4 @@
-/** A state machine for tests of tasks that wait for others. */
+/** A test state machine with helpers for building pipelines of dependent tasks. */
 import type { CommandBody, ExportLine, Outcome } from "../../src/state-machine/index.ts";
 import type { Caller } from "../../src/state-machine/owners.ts";
 import { Machine, putCircuit, taskOf } from "./machine.ts";
@@ -63,7 +63,10 @@ export class Graphs extends Machine {
   }
 }
 
-/** Does all steps, each on a state that is built from the records. Returns the most records that one entry has changed. */
+/**
+ * Runs all pending pipeline steps, rebuilding the state machine from its records before each entry. Returns
+ * the maximum number of records that a single entry changed.
+ */
 export function settle(m: Graphs): number {
   let most = 0;
   m.coordinator.takeChanges();

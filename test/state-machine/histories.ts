@@ -1,7 +1,7 @@
 /**
- * Random histories of commands. A step says what happens in terms of what there is (the third lease, a wrong worker);
- * `bodyOf` makes a command of it, looking at the machine that goes through the history first. What that machine was
- * given is a plain log, which others then apply.
+ * Generates random command histories for property tests. A step is described relative to the current state,
+ * such as "the third lease" or "the wrong worker". `bodyOf` turns it into a concrete command by inspecting
+ * the first machine that runs the history. Other machines can then replay that machine's log.
  */
 import type { Caller, CommandBody, FailureCause, TaskAction } from "../../src/state-machine/index.ts";
 import { FAILURE_CAUSES, LEASE_PHASES } from "../../src/state-machine/records.ts";
@@ -11,14 +11,17 @@ import { type Machine, putCircuit, putOperation, taskOf } from "./machine.ts";
 
 export const WORKERS = ["w0", "w1", "w2", "w3"] as const;
 const CIRCUITS = [["merkle"], ["range"], ["merkle", "range", "r0", "r1"], []] as const;
-/** Mostly none or little; now and then past a minute, a day, or back in time, as after a change of leader. */
+/**
+ * Delays between steps. Most are short, but some exceed a minute or a day, and one is negative, as can happen
+ * after a leader change.
+ */
 const PAUSES_MS = [0, 0, 0, 1, 20, 900, 1_100, 5_000, 12_000, 61_000, 25 * 3_600_000, -2_000];
 
 const TTLS_MS = [500, 30_000, 24 * 3_600_000];
 const DELAYS_MS = [0, 1, 1_000, 10_000];
 const DEADLINES_MS = [1, 1_000, 15_000, 3_600_000];
 
-/** Steps without a caller are as without tokens. */
+/** The callers that a step can use. A step without one behaves as in a cluster without tokens. */
 const CALLERS: readonly Caller[] = [
   { owner: "ann" },
   { owner: "ben" },
@@ -34,11 +37,14 @@ const task = fc.nat(24);
 const worker = fc.nat(WORKERS.length - 1);
 const boot = fc.nat(1);
 const lease = fc.nat(1_000);
-/** Registered ones: `r0` and so on. */
+/** The index of a registered circuit: `r0`, `r1` or `r2`. */
 const circuit = fc.nat(2);
 const pause = fc.nat(PAUSES_MS.length - 1);
 
-/** `fleet` picks the fields of rules 9 that the command gets; absent: none. */
+/**
+ * One step of a history. If `fleet` is set, it selects which fields of state machine version 9 are added to
+ * the command.
+ */
 export type Step = { readonly pause: number; readonly by?: number; readonly fleet?: number } & (
   | {
       readonly do: "submit";
@@ -79,7 +85,7 @@ export type Step = { readonly pause: number; readonly by?: number; readonly flee
   | { readonly do: "report"; lease: number; phase: number }
 );
 
-/** `absent`: fields that a step may lack. */
+/** Builds the generator for one kind of step. `absent` lists the optional fields. */
 function make(
   name: Step["do"],
   shape: Record<string, fc.Arbitrary<unknown>>,
@@ -117,7 +123,7 @@ const step = fc.oneof(
     weight: 2,
     arbitrary: make("batch", { tasks: fc.array(task, { maxLength: 5 }), key: fc.nat(5) }, ["key"]),
   },
-  // So large that its answer has a record of its own.
+  // A batch large enough that its response is stored in a separate record.
   { weight: 1, arbitrary: make("batch", { tasks: fc.array(task, { minLength: 17, maxLength: 20 }) }) },
   {
     weight: 2,
@@ -176,7 +182,10 @@ const step = fc.oneof(
   { weight: 2, arbitrary: make("repeat", { back: fc.nat(12) }) },
 );
 
-/** Starts with workers and tasks, so that most of what follows meets something. */
+/**
+ * Generates histories that start by registering the workers, so that most later steps have something to act
+ * on.
+ */
 export function histories(steps_max: number): fc.Arbitrary<readonly Step[]> {
   const opening: Step[] = WORKERS.map((_name, at) => ({
     do: "register",
@@ -191,7 +200,10 @@ export function histories(steps_max: number): fc.Arbitrary<readonly Step[]> {
     .map((steps) => [...opening, ...steps]);
 }
 
-/** The same with workers that report phases, prefetch, and say what a change of circuit costs and what they lack. */
+/**
+ * Like `histories`, but the workers also prefetch and report phases, circuit switching costs and memory
+ * shortages.
+ */
 export function fleetHistories(steps_max: number): fc.Arbitrary<readonly Step[]> {
   const report = make("report", { lease, phase: fc.nat(LEASE_PHASES.length + 1) });
   const more = fc.record({ fleet: fc.nat(11), report: fc.option(report, { freq: 2 }) });
@@ -229,7 +241,7 @@ function withFleetFields(body: CommandBody, pick: number | undefined): CommandBo
   }
 }
 
-/** Lets a step happen to the machine. */
+/** Advances the clock by the step's delay, and applies its command to the machine. */
 export function take(machine: Machine, one: Step): ReturnType<Machine["apply"]> {
   machine.time += PAUSES_MS[one.pause] ?? 0;
   const by = CALLERS[one.by ?? CALLERS.length];
@@ -256,7 +268,7 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
         ...(one.deadline === undefined ? {} : { deadline: machine.time + (DEADLINES_MS[one.deadline] ?? 0) }),
       };
       const { priority, attempts: max_attempts } = one;
-      // Every other one is too large for its task's record.
+      // Make every other input too large to be stored inline in its task's record.
       const large = one.content % 2 === 0 ? {} : { input_bytes: INLINE_INPUT_BYTES_MAX + 1 };
       const key =
         one.key === undefined ? {} : { client_key: { scope: "s", key: `k${one.key}`, digest: content_hash } };
@@ -411,7 +423,7 @@ function bodyOf(machine: Machine, one: Exclude<Step, { readonly do: "repeat" }>)
   }
 }
 
-/** Different for each entry of the log. */
+/** Returns a nonce that is unique to the next log entry. */
 function nonceOf(machine: Machine): string {
   return machine.log.length.toString(16).padStart(16, "0");
 }
@@ -420,7 +432,7 @@ function workerAt(at: number): string {
   return WORKERS[at % WORKERS.length] ?? WORKERS[0];
 }
 
-/** One of the leases ever granted: mostly a current one, so that histories get somewhere. */
+/** Picks one of the leases granted so far. It prefers current ones, so that histories make progress. */
 function leaseAt(machine: Machine, pick: number): { readonly lease_id: string; readonly worker_id: string } {
   const tasks = machine.tasks();
   const current = tasks.flatMap(({ status, attempts }) =>

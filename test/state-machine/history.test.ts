@@ -1,4 +1,7 @@
-/** The counts by minute and hour, compared with a list of everything that happened to tasks. */
+/**
+ * Checks the per-minute and per-hour task counts against an independent list of everything that happened to
+ * the tasks.
+ */
 import { describe, expect, test } from "vitest";
 import type { QueryAnswers, TaskRecord } from "../../src/state-machine/index.ts";
 import { COLUMNS_CIRCUITS_MAX } from "../../src/state-machine/queries/history.ts";
@@ -31,7 +34,7 @@ function historyOf(machine: Machine, step: Step, from?: number): QueryAnswers["h
   return machine.coordinator.query(asked) as QueryAnswers["history"];
 }
 
-/** What the last command did to one task. */
+/** Derives the countable events from a task's records before and after a command. */
 function changes(before: TaskRecord | undefined, task: TaskRecord, time: number): readonly Noted[] {
   const { circuit, status, created_at, not_before = 0, started_at = 0 } = task;
   const note = (what: Counted, ms?: number): Noted => ({
@@ -53,7 +56,7 @@ function changes(before: TaskRecord | undefined, task: TaskRecord, time: number)
   ];
 }
 
-/** `<time> <circuit> <what> <bound>` of everything, sorted. */
+/** Flattens the history into sorted `<time> <circuit> <what> <bound>` lines, one per counted event. */
 function shown(view: QueryAnswers["history"]): readonly string[] {
   const lines: string[] = [];
   const add = (circuit: string, what: string, column: readonly number[]): void => {
@@ -84,7 +87,7 @@ function expected(noted: readonly Noted[], step: Step, first: number): readonly 
     .sort();
 }
 
-test("has every task that was submitted, granted and ended, in the minute and the hour of its log entry", () => {
+test("the history counts every submission, grant and outcome in the minute and hour of its log entry", () => {
   fc.assert(
     fc.property(histories(150), (steps) => {
       const machine = new Machine();
@@ -108,7 +111,7 @@ test("has every task that was submitted, granted and ended, in the minute and th
 });
 
 describe("the history", () => {
-  test("keeps 1,440 minutes and 720 hours, without gaps, and uses its records again", () => {
+  test("keeps 1,440 minutes and 720 hours without gaps, and reuses its records", () => {
     const machine = new Machine();
     for (let hour = 0; hour < 40 * 24; hour += 5) {
       machine.time = START + hour * HOUR;
@@ -138,7 +141,7 @@ describe("the history", () => {
     expect(historyOf(machine, "minute", START + HOUR).times).toEqual([]);
   });
 
-  test("of a thousand circuits names those with the most tasks, loses no task and has small records", () => {
+  test("lists only the busiest of 1,100 circuits, still counts every task, and keeps its records small", () => {
     const machine = new Machine();
     const name = (nth: number): string => String(nth).padStart(128, "c");
     for (let minute = 0; minute < 16; minute++) {
@@ -167,7 +170,10 @@ describe("the history", () => {
     expect(circuits.reduce((tasks, { submitted }) => tasks + sum(submitted), 0)).toBe(16 * 1_111);
   });
 
-  /** The proof took `proved_ms`, after six seconds behind another one. */
+  /**
+   * Completes a task six seconds after its grant, as if it had waited behind another proof, and reports a
+   * proving time of `proved_ms`.
+   */
   function prove(machine: Machine, proved_ms: number, circuit = "merkle"): void {
     machine.submit({ task_id: `t${machine.log.length}`, circuit });
     machine.register("w", { circuits: [circuit] });
@@ -183,7 +189,7 @@ describe("the history", () => {
     });
   }
 
-  test("resolves tenths of a second of a proof, beside the counts of older rules", () => {
+  test("records proving times to a tenth of a second, alongside an older version's coarser counts", () => {
     const machine = new Machine();
     const { v } = machine;
     machine.v = 10;
@@ -205,7 +211,7 @@ describe("the history", () => {
     );
   });
 
-  test("counts nothing by the rules of older code, whose replicas have no such records", () => {
+  test("isn't recorded before state machine version 5, because older replicas don't have these records", () => {
     const machine = new Machine(createMemoryRecords());
     machine.v = 4;
     machine.submit({ task_id: "a" });

@@ -1,4 +1,7 @@
-/** What an incident costs a task. `old-logs.test.ts` has the failures of older rules. */
+/**
+ * Tests how lost leases and failures affect a task. `old-logs.test.ts` covers failures in older state machine
+ * versions.
+ */
 import { describe, expect, test } from "vitest";
 import type { FailureCause } from "../../src/state-machine/records.ts";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
@@ -6,7 +9,7 @@ import { Machine } from "./machine.ts";
 
 const AFTER_BACKOFF_MS = 100_000;
 
-/** False if the worker gets no task. */
+/** Has the worker lease a task and fail it, then waits out the backoff. Returns false if it got no task. */
 function failsOn(machine: Machine, worker_id: string, cause: FailureCause, message = ""): boolean {
   const [lease_id] = machine.grant(worker_id, 1);
   if (lease_id === undefined) return false;
@@ -37,7 +40,7 @@ describe("a lost lease", () => {
     return machine.leases("a").includes("t.1");
   }
 
-  test("is resumed with its time limit, also after another worker has given the task back", () => {
+  test("resumes with its original time limit, even after another worker has leased and released the task", () => {
     const machine = lost();
     machine.grant("b", 1);
     expect(resumes(machine)).toBe(false);
@@ -62,7 +65,7 @@ describe("a lost lease", () => {
     expect(resumes(machine)).toBe(false);
   });
 
-  test("cannot end the task with a URL that was renewed while it was lost", () => {
+  test("can't fail the task if the task's URL was renewed in the meantime", () => {
     const machine = lost();
     machine.submit({ task_id: "u", content_hash: "content of t", input: { url: "new" } });
     expect(resumes(machine)).toBe(true);
@@ -70,7 +73,7 @@ describe("a lost lease", () => {
     expect(machine.task("t")).toMatchObject({ status: "pending", attempts_spent: 0 });
   });
 
-  test("is not resumed by older rules", () => expect(resumes(lost(7))).toBe(false));
+  test("isn't resumed in state machine version 7", () => expect(resumes(lost(7))).toBe(false));
 });
 
 describe("a failure", () => {
@@ -84,7 +87,7 @@ describe("a failure", () => {
     return machine;
   }
 
-  test("with a URL that the client renews during every attempt spends nothing", () => {
+  test("uses no attempt if the client renewed the URL during that attempt", () => {
     const machine = withBusyLarge();
     for (let round = 0; round < 10; round++) {
       const [lease_id = ""] = machine.grant("small", 1);
@@ -95,13 +98,13 @@ describe("a failure", () => {
     expect(machine.task("t")).toMatchObject({ status: "pending", grants: 10 });
   });
 
-  test("spends an attempt by older rules, and loses its end", () => {
+  test("uses an attempt and has the end of its message truncated in state machine version 7", () => {
     const machine = withBusyLarge(7);
     failsOn(machine, "small", "machine", `${"x".repeat(1_500)}cause`);
     expect(machine.task("t")).toMatchObject({ status: "failed", error: "e: ".padEnd(1_000, "x") });
   });
 
-  test("keeps its code and its end, in whole characters", () => {
+  test("has a long message truncated in the middle, without splitting characters", () => {
     const machine = withBusyLarge();
     failsOn(machine, "small", "task", `${"💥".repeat(900)} cause`);
     expect(machine.task("t").error).toMatch(/^e: 💥+ … 💥+ cause$/u);
@@ -113,7 +116,7 @@ test.each([
   [3_000, 100],
   [3_000, 3_001],
 ])(
-  "a URL of %i bytes is renewed by one of %i, and the lease with the old one cannot end the task",
+  "a %i-byte URL can be renewed with a %i-byte one, and a lease with the old URL can't fail the task",
   (before, after) => {
     const machine = new Machine();
     const withUrl = (bytes: number) => ({
@@ -135,7 +138,7 @@ test.each([
   },
 );
 
-test("the id of a pool drains its workers, also one that registers later, and no pool with a similar id", () => {
+test("draining a pool includes its workers that register later, but not pools with a similar ID", () => {
   const machine = new Machine();
   const join = (worker_id: string, pool_id: string, boot_id = pool_id) =>
     machine.apply({

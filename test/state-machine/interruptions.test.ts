@@ -1,4 +1,4 @@
-/** A task whose proof is interrupted by one stopping pool after the other. */
+/** Tests a task whose proof is repeatedly interrupted by pool shutdowns. */
 import { expect, test } from "vitest";
 import { renderTask } from "../../src/api/render.ts";
 import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
@@ -13,7 +13,7 @@ interface Stop {
 }
 const DRAINED: Stop = { phase: "proving", end: "released" };
 
-/** A new pool takes the first task, and is stopped. Returns the id of that task. */
+/** Has a new pool lease the next task and then shut down. Returns that task's ID. */
 function interrupt(machine: Machine, { phase, end, drains }: Stop = DRAINED): string {
   const [worker_id, boot_id] = [`w${machine.log.length}`, "boot-1"];
   const offer = { circuits: ["merkle"], labels: {}, capabilities: phase ? ["phases"] : [] };
@@ -49,11 +49,11 @@ test.each<[string, string, Stop]>([
   ["report no phases and drain", "next", { end: "released" }],
   ["report no phases and have no room", "t", { end: "released", drains: false }],
   ["have only prefetched it", "t", { phase: "waiting", end: "lost" }],
-])("when ten pools of a task %s, the first task is %s", (_, first, stop) => {
+])("after ten pools lease a task and %s, the head of the queue is %s", (_, first, stop) => {
   expect(interrupt(afterTen(withBacklog(new Machine()), stop))).toBe(first);
 });
 
-test("an urgent task goes to the end of the queue too, also on a replica that restarts", () => {
+test("ten interruptions move even an urgent task to the back of the queue, and a replica restart preserves that", () => {
   const machine = afterTen(withBacklog(new Machine(), 100));
   machine.coordinator.takeChanges();
   const restarted = new Machine(machine.records);
@@ -62,7 +62,7 @@ test("an urgent task goes to the end of the queue too, also on a replica that re
   expect(interrupt(restarted)).toBe("next");
 });
 
-test("a task never fails through interruptions, and each further one moves it back again", () => {
+test("interruptions never fail a task, but each additional one moves it to the back again", () => {
   const machine = new Machine();
   machine.submit({ task_id: "t" });
   for (let nth = 0; nth < 200; nth++)
@@ -72,7 +72,7 @@ test("a task never fails through interruptions, and each further one moves it ba
   expect([interrupt(machine), interrupt(machine)]).toEqual(["t", "next"]);
 });
 
-test("a task says why it went to the end of the queue, until a retry gives its place back", () => {
+test("a task reports why it was moved to the back of the queue, and a retry restores its position", () => {
   const machine = afterTen(withBacklog(new Machine()));
   const waiting = () =>
     renderTask(machine.coordinator.query({ type: "task", task_id: "t" }) as TaskView).waiting;
@@ -85,7 +85,7 @@ test("a task says why it went to the end of the queue, until a retry gives its p
   expect(interrupt(machine)).toBe("t");
 });
 
-test("rules 12 store no interruption, and a task that has one needs rules 13", () => {
+test("state machine version 12 doesn't record interruptions, and an interrupted task requires version 13", () => {
   const machine = new Machine();
   machine.v = 12;
   expect(interrupt(afterTen(withBacklog(machine)))).toBe("t");
@@ -95,7 +95,7 @@ test("rules 12 store no interruption, and a task that has one needs rules 13", (
   expect(taskVersion(machine.task("t"))).toBe(13);
 });
 
-test("a restored task is still at the end of the queue", () => {
+test("an interrupted task stays at the back of the queue after a restore", () => {
   const machine = afterTen(withBacklog(new Graphs()));
   const copy = new Graphs();
   copy.time = machine.time;

@@ -1,4 +1,6 @@
-/** Changes of a task without a lease: delays, deadlines, cancelling and manual retries. */
+/**
+ * Tests the task transitions that workers don't cause: delays, deadlines, cancellation and manual retries.
+ */
 import { describe, expect, test } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import type { Outcome } from "../../src/state-machine/index.ts";
@@ -41,14 +43,14 @@ describe("a delayed task", () => {
     expect(machine.coordinator.nextAdvance).toBeUndefined();
   });
 
-  test("with a delay of 0 is pending at once", () => {
+  test("with a delay of 0 is pending immediately", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", delay_ms: 0 });
     expect(machine.task("a").status).toBe("pending");
     expect(machine.task("a").not_before).toBeUndefined();
   });
 
-  test("counts as waiting: the same content again is the same task", () => {
+  test("is returned for a duplicate submission, like any waiting task", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a", delay_ms: 5_000, content_hash: "same" });
     const again = machine.submit({ task_id: "b", content_hash: "same" });
@@ -65,7 +67,7 @@ describe("a deadline", () => {
     return machine;
   }
 
-  test("that passes ends a waiting or leased task as expired", () => {
+  test("expires both queued and leased tasks when it passes", () => {
     const machine = withDeadline();
     machine.submit({ task_id: "b", deadline: START + 1_000, priority: 1 });
     machine.grant("w", 1);
@@ -93,7 +95,7 @@ describe("a deadline", () => {
     expect(machine.grant("w", 1)).toEqual([]);
   });
 
-  test("does not refuse a proof until the status is expired", () => {
+  test("still allows a proof until the task is marked as expired", () => {
     const machine = withDeadline();
     machine.submit({ task_id: "b", deadline: START + 1_000 });
     machine.grant("w", 2);
@@ -120,7 +122,7 @@ describe("a deadline", () => {
     expect(machine.task("late").status).toBe("expired");
   });
 
-  test("of an ended task has no effect", () => {
+  test("has no effect on a finished task", () => {
     const machine = withDeadline();
     machine.grant("w", 1);
     machine.complete("a.1", "w");
@@ -136,8 +138,8 @@ describe("a deadline", () => {
   });
 });
 
-describe("cancelling", () => {
-  test("ends a waiting task, and a repeat changes nothing", () => {
+describe("cancellation", () => {
+  test("cancels a waiting task and is idempotent", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a" });
@@ -152,7 +154,7 @@ describe("cancelling", () => {
     expect(machine.coordinator.counts.backlog.tasks).toBe(0);
   });
 
-  test("takes a task from its prover, whom the next heartbeat tells to stop, and frees the slot", () => {
+  test("frees a leased task's slot, and tells its prover to stop at the next heartbeat", () => {
     const machine = new Machine();
     machine.register("w", { slots: 1 });
     machine.submit({ task_id: "a" });
@@ -174,7 +176,7 @@ describe("cancelling", () => {
     expect(machine.fail("a.1", "w")).toMatchObject({ type: "refused", code: "lease-superseded" });
   });
 
-  test("is refused for ended and unknown tasks", () => {
+  test("is rejected for completed and unknown tasks", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a" });
@@ -186,7 +188,7 @@ describe("cancelling", () => {
   });
 });
 
-describe("retrying by hand", () => {
+describe("a manual retry", () => {
   function failed(max_attempts = 1): Machine {
     const machine = new Machine();
     machine.register("w");
@@ -197,7 +199,7 @@ describe("retrying by hand", () => {
     return machine;
   }
 
-  test("makes a failed task pending at once, with one more attempt if all were spent", () => {
+  test("makes a failed task pending immediately, and adds an attempt if none is left", () => {
     const machine = failed();
     expect(retry(machine, "a")).toEqual({ type: "task-changed", task_id: "a", status: "pending" });
     expect(machine.task("a")).toMatchObject({ attempts_spent: 1, max_attempts: 2, created_at: START });
@@ -222,7 +224,7 @@ describe("retrying by hand", () => {
     expect(machine.task("a")).toBe(before);
   });
 
-  test("ends a delay and a backoff", () => {
+  test("skips the remaining delay or backoff", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "delayed", delay_ms: 60_000 });
@@ -270,7 +272,7 @@ describe("retrying by hand", () => {
     expect(machine.task("killer")).toMatchObject({ status: "failed", losses: 20 });
   });
 
-  test("reserves the content again, so that submitting it creates no second task", () => {
+  test("re-enables deduplication, so that resubmitting the content returns the same task", () => {
     const machine = failed();
     retry(machine, "a");
     expect(machine.submit({ task_id: "b", content_hash: "same" })).toMatchObject({
@@ -279,7 +281,7 @@ describe("retrying by hand", () => {
     });
   });
 
-  test("is refused if another task has the content, and for leased, completed and unknown tasks", () => {
+  test("is rejected if another task has the same content, and for leased, completed and unknown tasks", () => {
     const machine = failed();
     machine.submit({ task_id: "b", content_hash: "same" });
     expect(retry(machine, "a")).toMatchObject({ type: "refused", code: "task-conflict" });
@@ -292,7 +294,7 @@ describe("retrying by hand", () => {
     expect(retry(machine, "unknown")).toMatchObject({ type: "refused", code: "task-not-found" });
   });
 
-  test("needs room in the backlog like a submission", () => {
+  test("is subject to the backlog limit, like a submission", () => {
     const machine = failed();
     machine.submit({ task_id: "b" });
     const command = { v: 1, id: "r", type: "retry-task", task_id: "a" } as const;

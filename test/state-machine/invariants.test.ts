@@ -1,6 +1,7 @@
 /**
- * Invariants after every command of any history: no worker exceeds its capacity, attempts add up, ended tasks do not
- * change, and leases go to the right tasks. At the end all leases have ended and all tasks have a result.
+ * Checks invariants after every command of random histories: no worker exceeds its capacity, attempt counts
+ * add up, finished tasks don't change, and the right tasks are leased. Eventually, every lease must end and
+ * every task must finish.
  */
 
 import { expect, test } from "vitest";
@@ -94,7 +95,10 @@ function canTake(
   );
 }
 
-/** No input or content outlives its task, and unmatched tasks are counted. */
+/**
+ * Checks that no input or content record outlives its task, and that tasks which no worker can take are
+ * counted correctly.
+ */
 function checkIndexes(machine: Machine): void {
   const { coordinator, records } = machine;
   const tasks = all(machine);
@@ -125,7 +129,10 @@ function checkDemand(machine: Machine, now: number): void {
   expect(machine.coordinator.demand(now)).toEqual(expected);
 }
 
-/** With a target of 1 ms, every task that more machines could prove wants a whole slot. */
+/**
+ * Checks the wanted slots. With a 1 ms scaling target, every task that more machines could prove counts as a
+ * full slot.
+ */
 function checkWantedSlots(machine: Machine, now: number): void {
   const { coordinator } = machine;
   const online = [...coordinator.workerRecords()].filter(
@@ -152,7 +159,10 @@ function rank({ created_at, failing, priority }: TaskRecord): number {
   return (failing?.queued_at ?? created_at) - priority * PRIORITY_STEP_MS;
 }
 
-/** By looking at every task and every worker, what the next grant must hand out anew. */
+/**
+ * A brute-force model of the scheduler. Scans all tasks and workers to compute the new leases that the next
+ * grant must return.
+ */
 function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now: number): readonly string[] {
   const { coordinator } = machine;
   const leases = (worker_id: string) =>
@@ -188,7 +198,10 @@ function expectedGrant(machine: Machine, worker: WorkerRecord, max: number, now:
     .map(({ task_id, grants }) => `${task_id}.${grants + 1}`);
 }
 
-/** One after the other from the circuit that has been given least, as scheduling/fair-share.ts promises it. */
+/**
+ * Orders the tasks by repeatedly picking from the circuit that has received the least proving time, as
+ * scheduling/fair-share.ts specifies.
+ */
 function inTurn(
   machine: Machine,
   eligible: readonly TaskRecord[],
@@ -235,7 +248,7 @@ function inTurn(
   return chosen;
 }
 
-test("no worker ever exceeds its capacity, attempts add up, and ended tasks do not change", () => {
+test("no worker ever exceeds its capacity, attempt counts add up, and finished tasks don't change", () => {
   const met = new Set<string | undefined>();
   fc.assert(
     fc.property(histories(120), (steps) => {
@@ -251,7 +264,7 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
         const answered =
           outcome.type === "submitted" ? [outcome] : outcome.type === "batch-submitted" ? outcome.items : [];
         for (const { task_id } of answered) {
-          // An answer that is given again may speak of a task that was forgotten since.
+          // A replayed response may refer to a task that has since been deleted.
           const again = replayed || step.do === "repeat";
           if (!again || machine.coordinator.task(task_id) !== undefined) submitted.add(task_id);
         }
@@ -269,7 +282,8 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
         }
         for (const task of all(machine)) {
           if (seen.get(task.task_id) === task) continue;
-          // A record is replaced by a change: this one is new, so the task had not ended, or is retried by hand.
+          // Records are immutable, so a new object means that the task changed. A finished task may change
+          // only through a manual retry or a late proof.
           const before = seen.get(task.task_id)?.status ?? "new";
           expect(before).not.toBe("completed");
           if (ENDED.includes(before) && !(before === "failed" && task.status === "completed"))
@@ -294,7 +308,7 @@ test("no worker ever exceeds its capacity, attempts add up, and ended tasks do n
   expect([...met]).toEqual(expect.arrayContaining(["resumed", "machine", "transient", "outdated"]));
 });
 
-test("a grant leases exactly the first tasks that are due, and grantable predicts whether it does", () => {
+test("a grant leases exactly the tasks that the model predicts, and grantable agrees with it", () => {
   let handed_out = 0;
   fc.assert(
     fc.property(histories(120), (steps) => {
@@ -326,7 +340,7 @@ test("a grant leases exactly the first tasks that are due, and grantable predict
   expect(handed_out).toBeGreaterThan(200);
 });
 
-/** Lets time pass, and gives the time that the machine believes in afterwards. */
+/** Advances the clock, and returns the state machine's own time afterward. */
 function tick(machine: Machine, pause: number): number {
   take(machine, { do: "event", pause, body: 0 });
   return machine.coordinator.time;
@@ -379,14 +393,14 @@ test("when all workers disappear every lease ends, and one new worker can comple
   );
 });
 
-/** An input that has gone is not given again. */
+/** Removes the leases whose input has been erased, because a replayed response no longer includes them. */
 function withoutErased({ coordinator }: Machine, { outcome, replayed }: Applied): Applied {
   if (!("leases" in outcome)) return { outcome, replayed };
   const leases = outcome.leases.filter(({ lease_id }) => coordinator.lease(lease_id)?.task.blinding);
   return { outcome: { ...outcome, leases }, replayed };
 }
 
-test("a command that is repeated with its id within a minute returns its first result and changes nothing", () => {
+test("resending a command ID within a minute returns the original result and changes nothing", () => {
   fc.assert(
     fc.property(histories(100), (steps) => {
       const machine = new Machine();

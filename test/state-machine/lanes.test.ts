@@ -1,4 +1,7 @@
-/** Needs, pauses, turns of tenants, and the bytes of a grant. `invariants.test.ts` compares every grant with a plain model. */
+/**
+ * Tests task requirements, round-robin between tenants, and the size limit of a grant. `invariants.test.ts`
+ * also checks every grant against a simple model.
+ */
 import { expect, test } from "vitest";
 import { commandOf, type SubmitTask } from "../../src/state-machine/index.ts";
 import { Lanes } from "../../src/state-machine/scheduling/lanes.ts";
@@ -33,7 +36,7 @@ function submitAs(
   machine.apply({ type: "submit-task", task: taskOf({ task_id, ...more }), by: { owner, separate: true } });
 }
 
-test("a worker finds its task behind thousands that it does not match, without looking at their lanes", () => {
+test("a worker finds its task behind thousands that it can't take, without scanning their lanes", () => {
   const machine = new Machine();
   const labels = { gpu: "yes", job: "1999", size: "small" };
   for (let at = 0; at < 2_000; at++)
@@ -47,7 +50,7 @@ test("a worker finds its task behind thousands that it does not match, without l
   expect(lanes.metBy({ labels })).toHaveLength(3);
 });
 
-test("labels match exactly, whatever characters they have, and are no capabilities", () => {
+test("labels match exactly, even with special characters, and don't count as capabilities", () => {
   const machine = new Machine();
   machine.submit({ task_id: "lines", requires: { a: '1"]\n["b","2' } });
   machine.submit({ task_id: "inherited", requires: { constructor: "" } });
@@ -61,7 +64,7 @@ test("labels match exactly, whatever characters they have, and are no capabiliti
   expect(machine.grant("new", 9)).toEqual(["lines.1", "files.1"]);
 });
 
-test("a failed task is not kept for workers that cannot take it", () => {
+test("a failed task isn't reserved for workers that don't meet its requirements", () => {
   const machine = new Machine();
   register(machine, "large", LARGE);
   machine.register("idle");
@@ -75,7 +78,7 @@ test("a failed task is not kept for workers that cannot take it", () => {
   expect(machine.grant("large", 1)).toEqual(["t.2"]);
 });
 
-test("a command with needs has version 8, and one without them the oldest", () => {
+test("a submission needs state machine version 8 if it has requirements, and version 1 otherwise", () => {
   const items = [taskOf({ task_id: "a" }), taskOf({ task_id: "b", requires: LARGE })].map((task, index) => ({
     index,
     task,
@@ -91,16 +94,19 @@ test("a command with needs has version 8, and one without them the oldest", () =
 test.each([
   [8, 2],
   [7, 251],
-])("by rules %i, a second tenant's only task is number %i of 251, whatever the priorities", (v, place) => {
-  const machine = new Machine();
-  machine.v = v;
-  for (let at = 0; at < 250; at++) submitAs(machine, "ann", `a${at}`, { priority: 100 });
-  submitAs(machine, "ben", "b");
-  machine.register("w", { slots: 251 });
-  expect(machine.grant("w", 251).indexOf("b.1") + 1).toBe(place);
-});
+])(
+  "in state machine version %i, a second tenant's lower-priority task is leased in position %i of 251",
+  (v, place) => {
+    const machine = new Machine();
+    machine.v = v;
+    for (let at = 0; at < 250; at++) submitAs(machine, "ann", `a${at}`, { priority: 100 });
+    submitAs(machine, "ben", "b");
+    machine.register("w", { slots: 251 });
+    expect(machine.grant("w", 251).indexOf("b.1") + 1).toBe(place);
+  },
+);
 
-test("a tenant that submits one task at a time starves nobody", () => {
+test("a tenant that submits one task at a time doesn't starve other tenants", () => {
   const machine = new Machine();
   machine.register("w", { slots: 9 });
   for (let at = 0; at < 9; at++) submitAs(machine, "ann", `a${at}`);
@@ -113,7 +119,7 @@ test("a tenant that submits one task at a time starves nobody", () => {
 test.each([
   [8, 4],
   [7, 20],
-])("by rules %i, a grant or a registration has %i inputs of a megabyte", (v, leases) => {
+])("in state machine version %i, a grant or registration returns %i leases with 1 MB inputs", (v, leases) => {
   const machine = new Machine();
   machine.v = v;
   machine.register("w", { slots: 100 });
@@ -123,7 +129,7 @@ test.each([
   expect(machine.register("w", { slots: 100 })).toHaveProperty("leases.length", leases);
 });
 
-test("of tasks with thousands of signals, few are leased or changed at once, and other circuits go on", () => {
+test("tasks with thousands of signals are leased and changed in small batches, without blocking other circuits", () => {
   const machine = new Machine();
   machine.register("w", { slots: 500, circuits: ["merkle", "range"] });
   const task_ids = Array.from({ length: 100 }, (_, at) => `t${at}`);

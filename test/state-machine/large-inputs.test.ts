@@ -1,4 +1,4 @@
-/** Inputs that are too large to stay in memory as long as their task is open. */
+/** Tests inputs that are too large to keep in memory until their task finishes. */
 import { describe, expect, test } from "vitest";
 import { INLINE_INPUT_BYTES_MAX } from "../../src/state-machine/state/state.ts";
 import { Machine } from "./machine.ts";

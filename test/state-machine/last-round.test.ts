@@ -1,4 +1,7 @@
-/** The last round, and the bound on the memory for failed workers. Rules 12 show the faults that rules 13 lack. */
+/**
+ * Tests the last round, in which every worker gets a final try at a failing task, and the memory limit for
+ * tracking failed workers. The cases for state machine version 12 show the bugs that version 13 fixes.
+ */
 import { expect, test } from "vitest";
 import { AVOIDANCE_BYTES_MAX } from "../../src/state-machine/apply/last-round.ts";
 import type { FailureCause } from "../../src/state-machine/records.ts";
@@ -20,7 +23,7 @@ function fail(machine: Machine, lease_id: string, worker_id: string, cause: Fail
   machine.apply({ type: "fail-lease", lease_id, worker_id, cause, ...report });
 }
 
-/** The worker takes a task and fails it, and its backoff passes. Returns whether it got one. */
+/** Has the worker lease a task and fail it, then waits out the backoff. Returns false if it got no task. */
 function fails(machine: Machine, worker_id: string, cause: FailureCause = "machine"): boolean {
   const [lease_id] = machine.grant(worker_id, 1);
   if (lease_id !== undefined) fail(machine, lease_id, worker_id, cause);
@@ -28,7 +31,10 @@ function fails(machine: Machine, worker_id: string, cause: FailureCause = "machi
   return lease_id !== undefined;
 }
 
-/** Fills the memory with the failed tasks of another circuit. An id this long lets few tasks stand for many. */
+/**
+ * Exhausts the memory for tracking failed workers, using another circuit's tasks. The very long worker ID
+ * means that only a few tasks are needed.
+ */
 function fillMemory(machine: Machine): void {
   const worker_id = "w".repeat(30_000);
   machine.register(worker_id, { circuits: ["other"] });
@@ -46,7 +52,7 @@ test.each([
   ["from the start", 13],
   ["from the middle of the round", 12],
 ])(
-  "with rules 13 %s, lost connections end a task one wait after they began, however long the round was",
+  "with version 13 %s, transient failures fail a task only once they have lasted for the full fault wait",
   (_, rules) => {
     const small = Array.from({ length: 30 }, (_, nth) => `small-${nth}`);
     const machine = machineOf(rules, "large", ...small);
@@ -65,21 +71,24 @@ test.each([
 test.each([
   [12, "failed"],
   [13, "pending"],
-])("by rules %i with full memory, a task is %s while its only fit machine is busy", (rules, status) => {
-  const machine = machineOf(rules, "a", "b", "fit");
-  fillMemory(machine);
-  machine.submit({ task_id: "t" });
-  for (let nth = 0; nth < 100; nth++) fails(machine, nth % 2 ? "a" : "b");
-  expect(machine.task("t").status).toBe(status);
-  if (status === "pending") expect(fails(machine, "fit")).toBe(true);
-  expect(machine.task("t").status).toBe("failed");
-});
+])(
+  "in version %i at the memory limit, a task is %s while its only capable worker is busy",
+  (rules, status) => {
+    const machine = machineOf(rules, "a", "b", "fit");
+    fillMemory(machine);
+    machine.submit({ task_id: "t" });
+    for (let nth = 0; nth < 100; nth++) fails(machine, nth % 2 ? "a" : "b");
+    expect(machine.task("t").status).toBe(status);
+    if (status === "pending") expect(fails(machine, "fit")).toBe(true);
+    expect(machine.task("t").status).toBe("failed");
+  },
+);
 
 test.each([
   [12, "failed"],
   [13, "pending"],
 ])(
-  "by rules %i with full memory, a task is %s after two machines have spent its attempts in turn",
+  "in version %i at the memory limit, a task is %s after two workers take turns failing it",
   (rules, status) => {
     const machine = machineOf(rules, "a", "b", "fit");
     fillMemory(machine);
@@ -94,7 +103,7 @@ test.each([
 test.each([
   [12, "failed"],
   [13, "pending"],
-])("by rules %i, a task is %s after 600 spot machines have failed its last round", (rules, status) => {
+])("in version %i, a task is %s after 600 spot machines fail it in its last round", (rules, status) => {
   const machine = machineOf(rules, "x", "fit");
   machine.submit({ task_id: "t" });
   while (fails(machine, "x"));
@@ -107,7 +116,10 @@ test.each([
   expect(machine.task("t").status).toBe("failed");
 });
 
-/** Returns the number of small workers that have tried the task's last round, while the only fit one was busy. */
+/**
+ * Offers a task in its last round to `workers` incapable workers, while the only capable one is busy. Returns
+ * how many of them got to try it.
+ */
 function triesOfRound(machine: Machine, workers: number): number {
   const small = Array.from({ length: workers }, (_, nth) => `small-${nth}`);
   for (const worker_id of small) machine.register(worker_id);
@@ -116,7 +128,7 @@ function triesOfRound(machine: Machine, workers: number): number {
   return small.filter((worker_id) => fails(machine, worker_id)).length;
 }
 
-test("the last round awaits the fit worker among 50 machines with a pool for each of 8 GPUs", () => {
+test("the last round waits for the only capable worker in a fleet of 400", () => {
   const machine = machineOf(13, "x", "fit");
   expect(triesOfRound(machine, 398)).toBe(398);
   expect(machine.task("t").status).toBe("pending");
@@ -124,13 +136,13 @@ test("the last round awaits the fit worker among 50 machines with a pool for eac
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
 
-test("by rules 12, the last round of a larger fleet ends when 128 workers have failed it", () => {
+test("in version 12, the last round ends after 128 workers have failed, even in a larger fleet", () => {
   const machine = machineOf(12, "x", "fit");
   expect(1 + triesOfRound(machine, 520)).toBe(128);
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
 
-test("a fleet that is too large for a last round does not fail a task before its fit worker has tried it", () => {
+test("in a fleet too large for a last round, a task doesn't fail before the capable worker has tried it", () => {
   const machine = machineOf(13, "x", "fit");
   triesOfRound(machine, 520);
   expect(machine.task("t").status).toBe("pending");
@@ -138,20 +150,23 @@ test("a fleet that is too large for a last round does not fail a task before its
   expect(machine.grant("fit", 1)).toHaveLength(1);
 });
 
-test("a task that fails on each of 512 workers ends", () => {
+test("a task fails once all 512 workers have failed it", () => {
   const machine = machineOf(13, "x", "fit");
   triesOfRound(machine, 510);
   expect(fails(machine, "fit")).toBe(true);
   expect(machine.task("t").error).toMatch(/^no-capable-worker/);
 });
 
-test("a backlog takes bounded memory, ends no task before its busy machine has tried it, and then ends", () => {
+test("a failing backlog uses bounded memory, and its tasks fail only after the busy worker has tried them", () => {
   const broken = ["a", "b", "c"].map((letter) => letter.repeat(6_000));
   const machine = machineOf(13, "busy", ...broken);
   const tasks = 300;
   for (let nth = 0; nth < tasks; nth++) machine.submit({ task_id: `t${nth}` });
   let most_bytes = 0;
-  /** The workers hold their tasks at the same time, so that rounds leave the queue and return. */
+  /**
+   * Has each worker fail one task. They hold their leases concurrently, so that several tasks in their last
+   * round leave the queue and return.
+   */
   function allFail(workers: readonly string[]): void {
     const leases = workers.map((worker_id) => [machine.grant(worker_id, 1)[0], worker_id] as const);
     for (const [lease_id, worker_id] of leases) if (lease_id) fail(machine, lease_id, worker_id, "machine");

@@ -1,6 +1,6 @@
 /**
- * How a lease ends: completion in all cases, failure, release and expiry. test/replica/worker-liveness.test.ts tests
- * when a lease expires.
+ * Tests each way that a lease can end: completion, failure, release and expiry. The timing of expiry is
+ * covered by test/replica/worker-liveness.test.ts.
  */
 import { beforeEach, describe, expect, test } from "vitest";
 import { Machine } from "./machine.ts";
@@ -20,7 +20,7 @@ const reject = (lease_id: string, worker_id: string) =>
 const release = (lease_id: string, worker_id: string) =>
   machine.apply({ type: "release-lease", lease_id, worker_id }).outcome;
 
-/** The first lease ends, and the second is held by the other worker. */
+/** Releases the first lease, and leases the task to the other worker. */
 function passOn(): void {
   release("a.1", "w");
   expect(machine.grant("v", 1)).toEqual(["a.2"]);
@@ -35,7 +35,7 @@ describe("a lease", () => {
     expect(machine.task("a").attempts[0]?.started_at).toBe(machine.time);
   });
 
-  test("has the log indexes of its steps and the durations of its proof, and so has its task", () => {
+  test("records its proof's durations, and both it and its task record their log indexes", () => {
     release("a.1", "w");
     machine.grant("v", 1);
     const proof = { proof: {}, proof_digest: "p", proved_ms: 1_238, verified_ms: 17 };
@@ -55,7 +55,7 @@ describe("a lease", () => {
     expect(machine.task("b")).not.toHaveProperty("ended_index");
   });
 
-  test("has no log indexes and durations by the rules of older code, whose replicas would not store them", () => {
+  test("records no log indexes or durations in state machine version 4, because older replicas don't store them", () => {
     const older = new Machine();
     older.v = 4;
     older.register("w");
@@ -111,7 +111,7 @@ describe("a lease", () => {
     "a.99999999999999999999",
     "__proto__.1",
     ".1",
-  ])("by the name %j is unknown", (lease_id) => {
+  ])("with the ID %j is rejected as unknown", (lease_id) => {
     expect(machine.coordinator.lease(lease_id)).toBeUndefined();
     expect(machine.complete(lease_id, "w")).toMatchObject({ type: "refused", code: "lease-unknown" });
   });
@@ -147,7 +147,7 @@ describe("the id of a lease", () => {
     expect(JSON.stringify(machine.coordinator.workers())).not.toContain(nonce);
   });
 
-  test("stays the same when the grant is repeated, and is another for the next one", () => {
+  test("is the same for a retried grant, but different for the next grant", () => {
     const body = { type: "grant-leases", worker_id: "w", boot_id: "boot-1", max: 1 } as const;
     machine.submit({ task_id: "c" });
     const first = machine.apply({ ...body, nonce }, "id").outcome;
@@ -157,7 +157,7 @@ describe("the id of a lease", () => {
   });
 });
 
-describe("complete", () => {
+describe("a completion", () => {
   test("of the current lease completes the task with the proof", () => {
     machine.time += 9;
     expect(machine.complete("a.1", "w")).toEqual({
@@ -177,7 +177,7 @@ describe("complete", () => {
     expect(machine.coordinator.counts.capacity.used).toBe(0);
   });
 
-  test("by another worker than the owner changes nothing", () => {
+  test("by a worker that doesn't hold the lease changes nothing", () => {
     const before = machine.task("a");
     for (const refused of [
       machine.complete("a.1", "v"),
@@ -190,7 +190,7 @@ describe("complete", () => {
     expect(machine.task("a")).toBe(before);
   });
 
-  test("repeated with the same proof is a duplicate, with another one a mismatch", () => {
+  test("that is resent is a duplicate if the proof is the same, and a mismatch otherwise", () => {
     machine.complete("a.1", "w", { digest: "p" });
     const before = machine.task("a");
     expect(machine.complete("a.1", "w", { digest: "p" })).toMatchObject({
@@ -205,7 +205,7 @@ describe("complete", () => {
     expect(machine.task("a")).toBe(before);
   });
 
-  test("from an old lease while the task is open is accepted late and supersedes the holder", () => {
+  test("from an old lease is accepted late and supersedes the current lease", () => {
     passOn();
     expect(machine.complete("a.1", "w")).toMatchObject({
       type: "completed",
@@ -222,7 +222,7 @@ describe("complete", () => {
     expect(machine.complete("a.1", "w")).toMatchObject({ duplicate: true, accepted_late: true });
   });
 
-  test("from an old lease while the task waits takes it out of the queue", () => {
+  test("from an old lease removes a waiting task from the queue", () => {
     release("a.1", "w");
     expect(machine.complete("a.1", "w")).toMatchObject({ accepted_late: true });
     expect(machine.grant("v", 1)).toEqual([]);
@@ -253,7 +253,7 @@ describe("complete", () => {
     expect(machine.leases("w")).toEqual(["b.1", "c.1"]);
   });
 
-  test("by an older process of a worker grants no next lease", () => {
+  test("from a worker's previous process grants no new leases", () => {
     machine.submit({ task_id: "b" });
     machine.register("w", { boot_id: "boot-2" });
     expect(machine.complete("a.1", "w", { next_max: 1 })).toMatchObject({ accepted_late: true, leases: [] });
@@ -276,7 +276,7 @@ describe("complete", () => {
 });
 
 describe("an invalid proof", () => {
-  test("spends the attempt of a current lease and nothing of an old one", () => {
+  test("uses an attempt only if its lease is current", () => {
     passOn();
     expect(reject("a.1", "w")).toMatchObject({ type: "refused", code: "lease-superseded" });
     expect(machine.task("a").attempts_spent).toBe(0);
@@ -290,8 +290,8 @@ describe("an invalid proof", () => {
   });
 });
 
-describe("failing and releasing", () => {
-  test("repeated returns the same result and spends no further attempt", () => {
+describe("failing or releasing a lease", () => {
+  test("is idempotent and uses no extra attempt", () => {
     const first = machine.fail("a.1", "w");
     expect(machine.fail("a.1", "w")).toEqual(first);
     expect(machine.task("a").attempts_spent).toBe(1);
@@ -302,7 +302,7 @@ describe("failing and releasing", () => {
     expect(machine.fail("a.2", "w")).toMatchObject({ type: "refused", code: "lease-superseded" });
   });
 
-  test("keeps no more of an error than a thousand characters", () => {
+  test("truncates the error to 1,000 characters", () => {
     machine.apply({
       type: "fail-lease",
       lease_id: "a.1",
@@ -316,7 +316,7 @@ describe("failing and releasing", () => {
 });
 
 describe("an expired lease", () => {
-  test("that ran too long spends an attempt, one that is missing does not", () => {
+  test("uses an attempt if it timed out, but not if it went missing", () => {
     machine.apply({ type: "expire-lease", lease_id: "a.1", reason: "missing" });
     expect(machine.task("a")).toMatchObject({ status: "pending", attempts_spent: 0, losses: 1 });
     machine.grant("v", 1);

@@ -1,6 +1,6 @@
 /**
- * A state machine with a log of its own, for tests: gives every command an id, an index and a time, and keeps them, so
- * that the same log can be applied again.
+ * A test harness around the state machine. It assigns each command an ID, an index and a time, and records it
+ * in a log that tests can replay.
  */
 import {
   type Command,
@@ -57,7 +57,7 @@ export class Machine {
   readonly coordinator: StateMachine;
   readonly log: Entry[] = [];
   time = START;
-  /** The rules that commands are written by. */
+  /** The state machine version that new commands are stamped with. */
   v = RULES_VERSION;
 
   constructor(records: Records = createMemoryRecords()) {
@@ -90,7 +90,7 @@ export class Machine {
     return this.apply({ type: "register-worker", worker }).outcome;
   }
 
-  /** Ids of the leases granted. */
+  /** Requests up to `max` leases for the worker, and returns their IDs. */
   grant(worker_id: string, max: number, boot_id = "boot-1", nonce = ""): readonly string[] {
     const { outcome } = this.apply({ type: "grant-leases", worker_id, boot_id, max, nonce });
     if (outcome.type !== "granted") throw new Error(`not granted: ${JSON.stringify(outcome)}`);
@@ -115,7 +115,7 @@ export class Machine {
       .outcome;
   }
 
-  /** Lets time pass, and does what the leader does then. */
+  /** Advances the clock, and applies any `advance-tasks` commands that become due, as the leader would. */
   pass(ms: number): void {
     this.time += ms;
     while ((this.coordinator.nextAdvance ?? Number.POSITIVE_INFINITY) <= this.time)
@@ -128,7 +128,7 @@ export class Machine {
     return task;
   }
 
-  /** Newest first. */
+  /** Returns all tasks, newest first. */
   tasks(): readonly TaskRecord[] {
     return tasksOf(this.records);
   }
@@ -138,12 +138,12 @@ export class Machine {
   }
 }
 
-/** Writes the commands of release 0.3.0. */
+/** A machine that uses state machine version 9, like release 0.3.0. */
 export class MachineOfRules9 extends Machine {
   override v = 9;
 }
 
-/** Newest first. */
+/** Returns all tasks, newest first. */
 export function tasksOf(records: Records): readonly TaskRecord[] {
   const ids = Array.from(records.newestTasks()).flatMap(({ task }) => task?.task_id ?? []);
   return ids.map((task_id) => records.get("tasks", task_id)).filter((task) => task !== undefined);
@@ -183,7 +183,9 @@ export function putOperation(
   };
 }
 
-/** `url` may change under a name, `key` may not. */
+/**
+ * Builds a command that registers a circuit. Registering the same name again may change `url`, but not `key`.
+ */
 export function putCircuit(name: string, { key = "k", url = "u" } = {}): PutCircuitBody {
   return {
     type: "put-circuit",
@@ -196,17 +198,17 @@ export function leaseIds(leases: readonly LeaseGrant[]): readonly string[] {
   return leases.map(({ lease_id }) => lease_id);
 }
 
-/** A lease id without the part that only its holder knows. */
+/** Strips the secret suffix from a lease ID. */
 export function leaseName(lease_id: string): string {
   return lease_id.replace(/\.[0-9a-f]{16}$/, "");
 }
 
-/** Every record as canonical text, to be compared. */
+/** Serializes all records as canonical text for comparison. */
 export function contents(records: Records): string {
   return TABLES.map((table) => contentsOf(records, table)).join("\n");
 }
 
-/** The same of one table. */
+/** Serializes one table's records as canonical text. */
 export function contentsOf(records: Records, table: Table): string {
   const lines = Array.from(records.live(table), ([key, record]) => `${table} ${key} ${canonical(record)}`);
   return lines.sort().join("\n");

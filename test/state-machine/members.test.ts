@@ -1,4 +1,4 @@
-/** The group's members, as the state machine knows them from configurations in the log. */
+/** Tests how the state machine tracks cluster membership from the configuration entries in the log. */
 import { describe, expect, test } from "vitest";
 import { createStateMachine, type MemberRole } from "../../src/state-machine/index.ts";
 import { createMemoryRecords } from "../support/memory-records.ts";
@@ -10,7 +10,7 @@ function learner(node_id: string, incarnation = "1"): MemberRole {
   return { ...voter(node_id, incarnation), role: "learner" };
 }
 
-describe("the members of the group", () => {
+describe("cluster members", () => {
   test("are those of the newest configuration, and former members are kept as removed", () => {
     const machine = createStateMachine({ records: createMemoryRecords() });
     expect(machine.configure([voter("a"), voter("b")], 0)).toMatchObject([
@@ -58,7 +58,7 @@ describe("the members of the group", () => {
     expect(after.members.index).toBe(5);
   });
 
-  test("and new leaders are in the log that is read afterwards; a replica that is replaced was not removed", () => {
+  test("and new leaders appear in the event feed, and a replaced replica isn't reported as removed", () => {
     const by = (v: number): readonly string[] => {
       const machine = createStateMachine({ records: createMemoryRecords() });
       machine.configure([voter("a"), voter("b"), voter("c")], 0);
@@ -79,7 +79,7 @@ describe("the members of the group", () => {
       });
     };
     expect(by(7)).toEqual(["leader.elected a 2", "member.joined b", "member.promoted b", "member.removed c"]);
-    // Replicas with older code have no such events.
+    // Version 6 omits the newer events, because older replicas don't produce them.
     expect(by(6)).toEqual(["member.joined b", "member.removed b", "member.removed c"]);
   });
 
@@ -90,7 +90,7 @@ describe("the members of the group", () => {
     expect([machine.members.location("d"), machine.members.location("e")]).toEqual(["weur", undefined]);
   });
 
-  test("have an address each, also after a restart", () => {
+  test("keep their addresses across a restart", () => {
     const records = createMemoryRecords();
     const before = createStateMachine({ records });
     before.configure([voter("a"), voter("b")], 3);

@@ -1,7 +1,9 @@
 /**
- * A log that an earlier release wrote gives the outcomes and the state that it gave there. `reference/` has histories of each release.
- * `logs/version-3.jsonl` is older: since then, the words of errors have changed, and the count of leases of each worker has moved
- * from the meta record to the worker's own.
+ * Checks that replaying an earlier release's log produces the same outcomes and state as it did in that
+ * release. `reference/` contains each release's recorded histories.
+ *
+ * `logs/version-3.jsonl` predates them, so its comparison ignores two later changes: error messages were
+ * reworded, and each worker's lease count moved from the meta record to the worker's own.
  */
 
 import { createHash } from "node:crypto";
@@ -30,7 +32,7 @@ function digests(machine: Machine): Readonly<Record<string, string>> {
   );
 }
 
-test("a log of version 3 replays to the records that it had then", () => {
+test("a version 3 log replays to its original records", () => {
   const log = readFileSync(new URL("logs/version-3.jsonl", import.meta.url), "utf8")
     .trimEnd()
     .split("\n");
@@ -67,7 +69,7 @@ test("a log of version 3 replays to the records that it had then", () => {
   });
 });
 
-/** The first release with histories has these rules. No release had rules 6. */
+/** The state machine version of the first release with recorded histories. No release used version 6. */
 const OLDEST = 7;
 const recorded = RELEASES.filter(({ rules }) => rules >= OLDEST);
 const histories = new Map(recorded.map(({ commit }) => [commit, historiesOf(commit)]));
@@ -83,10 +85,10 @@ test.each([...histories])("the histories of release %s give the same outcomes an
   expect(recorded.filter(differs).map(({ name }) => name)).toEqual([]);
 });
 
-test("the histories notice if a released rule begins a version earlier or later", () => {
+test("the recorded histories detect a released rule being moved one version earlier or later", () => {
   const table = RULE as Record<string, number>;
   const released = Object.entries(RULE).filter(([, since]) => since >= OLDEST && since <= RELEASED_RULES);
-  // The releases on both sides of a shift are the most likely to notice it, so the search begins with them.
+  // Search the releases on either side of the shift first, because they are the most likely to detect it.
   const searchOrder = (versions: number[]) =>
     [true, false].flatMap((isNear) =>
       recorded
@@ -107,7 +109,7 @@ test("the histories notice if a released rule begins a version earlier or later"
   expect(unnoticed).toEqual([]);
 });
 
-test("state of rules that this code lacks is not opened", () => {
+test("refuses to load state written by a newer state machine version", () => {
   const { records } = new Machine();
   records.put("meta", "meta", { ...FRESH, rules: RULES_VERSION + 1 });
   expect(() => new Machine(records)).toThrow(`state machine version ${RULES_VERSION + 1}`);
@@ -116,7 +118,7 @@ test("state of rules that this code lacks is not opened", () => {
   expect(() => checkSegment(1, writer.finish()[0]?.body ?? "")).toThrow("upgrade this replica");
 });
 
-test("pages have the oldest version that releases without their rules refuse", () => {
+test("pages use the oldest format that releases without their state machine version will reject", () => {
   const versions = [7, 8, 9].map((rules) => {
     const writer = new SegmentWriter(1);
     writer.add("meta", "meta", contentOf("meta", "meta", { ...FRESH, rules }));

@@ -1,8 +1,11 @@
-/** Which open task has a content, also if an import created two tasks with the same content. */
+/**
+ * Tests the index from content hashes to unfinished tasks, including the case where an import creates several
+ * tasks with the same content.
+ */
 import { expect, test } from "vitest";
 import { OpenContents } from "../../src/state-machine/state/open-contents.ts";
 
-test("a task holds its content until it ends", () => {
+test("maps a content hash to its task until it is released", () => {
   const contents = new OpenContents();
   contents.add("content", "a");
   expect([contents.holder("content"), contents.holder("other")]).toEqual(["a", undefined]);
@@ -11,7 +14,7 @@ test("a task holds its content until it ends", () => {
 });
 
 test.each([{ order: ["a", "b", "c"] }, { order: ["c", "a", "b"] }, { order: ["b", "c", "a"] }])(
-  "of several tasks the lowest id holds the content, in any order of arrival: $order",
+  "maps shared content to the lowest task ID, regardless of insertion order: $order",
   ({ order }) => {
     const contents = new OpenContents();
     for (const task_id of order) contents.add("content", task_id);

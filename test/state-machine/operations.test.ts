@@ -1,5 +1,6 @@
 /**
- * Operations in the state machine: one result per id for as long as it is kept, and what makes an attempt fail.
+ * Tests operations in the state machine: each ID has a single result for as long as it is retained. Also
+ * covers the ways that a write can fail.
  */
 import { describe, expect, test } from "vitest";
 import { FAILURE_MS, OPERATION_BYTES_MAX } from "../../src/state-machine/apply/operations.ts";
@@ -26,7 +27,7 @@ function list(machine: Machine, after = 0, limit = 500): QueryAnswers["operation
 const kept = (machine: Machine) => Array.from(machine.records.live("operations"));
 
 describe("an operation", () => {
-  test("repeated with its id returns the first result, also if other fields differ", () => {
+  test("resent with the same ID returns the original result, even with a different TTL or deadline", () => {
     const machine = new Machine();
     const first = put(machine, "a", { payload: "[1]" });
     expect(first).toEqual({
@@ -42,7 +43,7 @@ describe("an operation", () => {
   });
 
   test.each([{ payload: "[2]" }, { payload: "[1]", type: "other" }])(
-    "repeated with %j is refused and changes nothing",
+    "resent with %j is rejected and changes nothing",
     (other) => {
       const machine = new Machine();
       put(machine, "a", { payload: "[1]" });
@@ -52,7 +53,7 @@ describe("an operation", () => {
     },
   );
 
-  test("repeated after a change of leader has its first result", () => {
+  test("resent after a leader change returns the original result", () => {
     const machine = new Machine();
     const first = put(machine, "a");
     const command = { v: RULES_VERSION, id: "again", ...putOperation("a") } as const;
@@ -70,7 +71,7 @@ describe("an operation", () => {
     expect(list(machine).items.map(({ log_index }) => log_index)).toEqual([3]);
   });
 
-  test("is deleted completely, also if an earlier one has a longer ttl", () => {
+  test("is fully deleted, even if an earlier one has a longer TTL", () => {
     const machine = new Machine();
     put(machine, "long", { ttl_ms: 10_000 });
     put(machine, "short", { ttl_ms: 10 });
@@ -127,7 +128,7 @@ describe("one operation that is kept for ten years", () => {
   const ROUNDS = 10;
   const PER_ROUND = 128;
 
-  /** Fills a quarter of the space with operations that are to be kept for a second. */
+  /** Fills a quarter of the space with operations that have a one-second TTL, then lets them expire. */
   function round(machine: Machine, nth: number): readonly Outcome[] {
     const outcomes = Array.from({ length: PER_ROUND }, (_, at) => {
       const body = putOperation(`o${nth}.${at}`, { ttl_ms: 1_000 });
@@ -153,7 +154,7 @@ describe("one operation that is kept for ten years", () => {
     expect(list(machine).items[0]?.operation_id).toBe("long");
   });
 
-  test("makes later operations fail by older rules, but not after an upgrade", () => {
+  test("makes later operations fail in state machine version 3, but not after an upgrade", () => {
     const machine = new Machine();
     machine.v = 3;
     put(machine, "long", { ttl_ms: TEN_YEARS_MS });
@@ -200,7 +201,7 @@ describe("the list of operations", () => {
     ]);
   });
 
-  test("has pages with a limited size in bytes", () => {
+  test("limits the size of each page in bytes", () => {
     const machine = new Machine();
     for (let at = 0; at < 10; at++)
       put(machine, `o${at}`, { payload: `"${"x".repeat(PAGE_BYTES_MAX / 3)}"` });
@@ -210,10 +211,10 @@ describe("the list of operations", () => {
   });
 });
 
-/** What is due by the rules, kept the simple way. */
+/** A simple reference model that predicts the outcome of each operation. */
 class Model {
   readonly committed = new Map<string, { digest: string; log_index: number; expires_at: number }>();
-  /** In the order of the log. */
+  /** Every committed operation, in log order. */
   readonly commits: { readonly operation_id: string; readonly log_index: number }[] = [];
 
   put(step: Extract<Step, { readonly do: "operate" }>, entry: Machine["log"][number], now: number) {
@@ -248,16 +249,16 @@ function reported(machine: Machine): unknown[] {
   return seen;
 }
 
-test("in any history every id has one result until it is deleted, is reported once and is in the list", () => {
+test("in any history, each operation ID has one result until it expires, is reported once, and is listed", () => {
   fc.assert(
     fc.property(histories(150), fc.nat(150), (steps, upgraded_after) => {
       const machine = new Machine();
       const model = new Model();
       let now = 0;
-      // What a repeated command id does is said in repeated-commands.test.ts.
+      // Duplicate command IDs are covered by repeated-commands.test.ts.
       for (const step of steps.filter((one) => one.do !== "repeat")) {
         machine.v = machine.log.length < upgraded_after ? 3 : RULES_VERSION;
-        // The model knows no tenants: owners.test.ts has them.
+        // Drop the caller, because the model ignores tenants. owners.test.ts covers them.
         const { by: _, ...anonymous } = step;
         const { outcome } = take(machine, anonymous);
         now = Math.max(now, machine.time);

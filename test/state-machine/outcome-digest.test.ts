@@ -1,4 +1,7 @@
-/** The digest by which replicas notice that their states differ. That it survives restarts is seen in determinism.test.ts. */
+/**
+ * Tests the digest that replicas use to detect divergence. determinism.test.ts checks that it survives
+ * restarts.
+ */
 import { expect, test } from "vitest";
 import { Machine } from "./machine.ts";
 
@@ -10,7 +13,7 @@ function digests(machine: Machine, kinds: readonly string[]): readonly (number |
   });
 }
 
-test("after one outcome that differs, all digests differ", () => {
+test("once one outcome differs, all later digests differ", () => {
   const one = digests(new Machine(), ["a", "a", "a", "a", "a"]);
   const other = digests(new Machine(), ["a", "a", "skip", "a", "a"]);
   expect(one.map((digest, at) => digest === other[at])).toEqual([true, true, false, false, false]);

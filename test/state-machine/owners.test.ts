@@ -1,5 +1,6 @@
 /**
- * Records have the name of the token that created them: others can neither change them nor find them by their content.
+ * Each record is owned by the token that created it. Other tokens can't change it or discover it by
+ * submitting the same content.
  */
 import { describe, expect, test } from "vitest";
 import type {
@@ -15,7 +16,7 @@ import { Machine, putOperation, taskOf } from "./machine.ts";
 const ANN: Caller = { owner: "ann" };
 const BEN: Caller = { owner: "ben" };
 const OPERATOR: Caller = { owner: "ops", operator: true };
-/** A request where there are no tokens. */
+/** The caller in a cluster without tokens. */
 const NO_OWNER = undefined;
 
 function as(machine: Machine, by: Caller | undefined, body: CommandBody): Outcome {
@@ -51,7 +52,7 @@ describe("a task", () => {
     expect(machine.task("a").status).toBe("cancelled");
   });
 
-  test("has no owner before the group's last replica is upgraded, since older code gives it none", () => {
+  test("has no owner in state machine version 3, because older replicas don't store one", () => {
     const machine = new Machine();
     machine.v = 3;
     submit(machine, ANN, { task_id: "a" });
@@ -88,7 +89,7 @@ describe("a task", () => {
   });
 
   test.each(["cancel", "retry"] as const)(
-    "that a caller may not %s is counted and not named when tasks are looked for",
+    "that the caller may not %s is counted, but not listed, in a bulk selection",
     (action) => {
       const machine = new Machine();
       const owners = [ANN, BEN, ANN, ANN, BEN];
@@ -120,10 +121,10 @@ describe("a task", () => {
   );
 });
 
-describe("the same content", () => {
+describe("deduplication by content", () => {
   const same = { content_hash: "same" };
 
-  test("submitted with a delay of a month delays only its owner's task", () => {
+  test("doesn't let one owner's month-long delay affect another owner's task", () => {
     const machine = new Machine();
     submit(machine, ANN, { task_id: "squatter", ...same, delay_ms: 30 * 86_400_000, priority: -100 });
     expect(submit(machine, BEN, { task_id: "b", ...same })).toMatchObject({ task_id: "b", cached: false });
@@ -134,7 +135,7 @@ describe("the same content", () => {
     expect(submit(machine, BEN, { task_id: "c", ...same })).toMatchObject({ task_id: "b", cached: true });
   });
 
-  test("of another submitter is a separate task, also after a restart, so that it reveals nothing", () => {
+  test("doesn't reveal another owner's task, even after a restart", () => {
     const machine = new Machine();
     machine.register("w");
     submit(machine, ANN, { task_id: "a", ...same });
@@ -147,7 +148,7 @@ describe("the same content", () => {
     expect(submit(again, OPERATOR, { task_id: "o", ...same })).toMatchObject({ cached: false });
   });
 
-  test("of a task without an owner is found by all submitters", () => {
+  test("matches an ownerless task for every submitter", () => {
     const machine = new Machine();
     submit(machine, NO_OWNER, { task_id: "old", ...same });
     for (const by of [ANN, BEN, OPERATOR, NO_OWNER])
@@ -157,7 +158,7 @@ describe("the same content", () => {
       });
   });
 
-  test("is deleted with its task", () => {
+  test("stops matching a task once it is deleted", () => {
     const machine = new Machine();
     machine.register("w");
     submit(machine, ANN, { task_id: "a", ...same });
@@ -168,7 +169,7 @@ describe("the same content", () => {
     expect(submit(machine, ANN, { task_id: "b", ...same })).toMatchObject({ task_id: "b", cached: false });
   });
 
-  test("of another owner counts towards the backlog limit", () => {
+  test("doesn't exempt another owner's submission from the backlog limit", () => {
     const machine = new Machine();
     submit(machine, ANN, { task_id: "a", ...same });
     const again = (by: Caller) =>
@@ -239,7 +240,7 @@ describe("a worker", () => {
 });
 
 describe("an operation", () => {
-  test("has an owner, and returns its result to all clients that repeat it", () => {
+  test("has an owner, but returns its result to any client that resends it", () => {
     const machine = new Machine();
     as(machine, ANN, putOperation("o"));
     expect(machine.records.get("operations", "o")?.owner).toBe("ann");
@@ -270,7 +271,7 @@ describe("with TENANTS=separate", () => {
     return machine;
   }
 
-  /** Everything that queries and feeds show. */
+  /** Returns the names of all records that the caller can see through queries and the event feed. */
   function shown(machine: Machine, by: Caller | undefined): readonly string[] {
     const { coordinator } = machine;
     const asked = by === undefined ? {} : { by };

@@ -10,7 +10,7 @@ const again = (m: Graphs, task_id: string, more: object, by?: { owner: string })
   m.add(`again-${m.log.length}`, [], { content_hash: `content of ${task_id}`, ...more }, by);
 const priorities = (m: Graphs, ...ids: string[]) => ids.map((id) => m.task(id).priority);
 
-test("an urgent duplicate raises the open task and its open ancestors at once, and nothing lowers them", () => {
+test("an urgent duplicate immediately raises the priority of the task and its unfinished ancestors, and nothing lowers it", () => {
   const m = Graphs.begun();
   m.add("done");
   m.prove();
@@ -25,7 +25,7 @@ test("an urgent duplicate raises the open task and its open ancestors at once, a
   expect(m.prove()).toEqual(["a"]);
 });
 
-test("an urgent child raises its ancestors, also the running ones and those that its retry opens", () => {
+test("an urgent child raises its ancestors' priority, including running ones and those that its retry reopens", () => {
   const m = Graphs.begun();
   m.chain(2);
   m.grant("w", 1);
@@ -38,14 +38,14 @@ test("an urgent child raises its ancestors, also the running ones and those that
   expect(priorities(m, "t0", "t1", "urgent")).toEqual([90, 90, 20]);
 });
 
-test("the same content of another token raises nothing", () => {
+test("another token's identical submission doesn't raise the priority", () => {
   const m = Graphs.begun();
   m.add("a", [], {}, { owner: "ann" });
   again(m, "a", { priority: 100 }, { owner: "bob" });
   expect(priorities(m, "a")).toEqual([0]);
 });
 
-test("a raise goes through a long chain and a wide level in slices, across restarts and an export", () => {
+test("priority propagates through deep and wide pipelines in bounded steps, across restarts and exports", () => {
   const m = Graphs.begun();
   const leaves = Array.from({ length: 256 }, (_, nth) => `p${nth}`);
   for (const leaf of leaves) m.add(leaf);
@@ -61,7 +61,7 @@ test("a raise goes through a long chain and a wide level in slices, across resta
     expect(new Set(one.tasks().map(({ priority }) => priority))).toEqual(new Set([7]));
 });
 
-test("a duplicate changes no deadline, and it and a child are told of an earlier one", () => {
+test("a duplicate doesn't change the deadline, and both duplicates and children are told about an earlier one", () => {
   const m = Graphs.begun();
   const deadline = m.time + 1_000;
   m.add("shared", [], { deadline });
@@ -81,7 +81,7 @@ test("a duplicate changes no deadline, and it and a child are told of an earlier
     expect(outcome).not.toHaveProperty("earlier_deadline");
 });
 
-test("the retry of a step reopens at once what failed because of it, but not what was cancelled", () => {
+test("retrying a step immediately reopens the descendants that it failed, but not canceled ones", () => {
   const m = Graphs.begun();
   m.add("a");
   m.add("left", ["a"]);
@@ -104,7 +104,7 @@ test("the retry of a step reopens at once what failed because of it, but not wha
   expect([m.prove(), m.prove()]).toEqual([["right"], ["root"]]);
 });
 
-test("a descendant with a second cause stays failed, names that cause, and still ends its retention", () => {
+test("a descendant with a second failed ancestor stays failed, reports that ancestor, and is still deleted by retention", () => {
   const m = Graphs.begun();
   m.add("a");
   m.add("b");
@@ -128,7 +128,7 @@ test.each([
   ["oldest", 500, Infinity],
   ["newest", 50, 1],
 ])(
-  "the expired leaves of a chain are retried with a few writes each: %s first, %s at once",
+  "retrying a chain's expired leaves takes only a few writes each: %s first, in batches of %s",
   (order, at_once, slices) => {
     const m = Graphs.begun();
     const leaves = Array.from({ length: 1_000 }, (_, nth) => `leaf${nth}`);
@@ -147,13 +147,13 @@ test.each([
     }
     m.pass(1);
     expect(writes.mock.calls.filter(([table]) => table === "tasks").length).toBeLessThan(6 * leaves.length);
-    // Each link names the one leaf that still lacks its result.
+    // Every link that depends on the one leaf we didn't retry must report it as the cause.
     const links = leaves.map((_, nth) => m.task(`link${nth}`).failed_parent ?? m.task(`link${nth}`).status);
     expect(links).toEqual(leaves.map((_, nth) => (nth < 700 ? "blocked" : "leaf700")));
   },
 );
 
-test("a descendant that cannot be reopened says why", () => {
+test("a descendant that can't be reopened reports the reason", () => {
   const m = Graphs.begun();
   m.add("done");
   m.prove();
@@ -174,7 +174,7 @@ test("a descendant that cannot be reopened says why", () => {
   expect(m.change("retry-task", "c299")).toMatchObject({ status: "blocked" });
 });
 
-test("a retry overtakes a failure that is still on its way through the descendants", () => {
+test("a retry overtakes a failure that is still propagating through the descendants", () => {
   const m = Graphs.begun();
   m.chain(600);
   m.change("cancel-task", "t0");
@@ -184,7 +184,7 @@ test("a retry overtakes a failure that is still on its way through the descendan
   expect(new Graphs(m.records).coordinator.counts.tasks).toMatchObject({ pending: 1, blocked: 599 });
 });
 
-test("a backup from the middle of a reopening goes on with it, and reopens nothing else", () => {
+test("a backup taken while descendants are being reopened resumes that work, and reopens nothing else", () => {
   const m = new Graphs();
   m.v = 9;
   m.begin();
@@ -209,14 +209,14 @@ test("a backup from the middle of a reopening goes on with it, and reopens nothi
   expect(copy.statuses("left-failed")).toEqual(["failed"]);
 });
 
-test("the retry of a completed task says how to replace its result", () => {
+test("retrying a completed task returns an error that explains how to replace its result", () => {
   const m = Graphs.begun();
   m.add("a");
   m.prove();
   expect(m.change("retry-task", "a")).toMatchObject({ detail: expect.stringMatching(/delete .* resubmit/) });
 });
 
-test("rules 9 raise, report and reopen nothing", () => {
+test("state machine version 9 doesn't raise priorities, report earlier deadlines or reopen descendants", () => {
   const m = new Graphs();
   m.v = 9;
   m.begin();
@@ -236,7 +236,7 @@ test("rules 9 raise, report and reopen nothing", () => {
 const pipelineOf = (m: Graphs, task_id: string) =>
   m.coordinator.query({ type: "pipeline", task_id }) as Pipeline;
 
-test("the view of a pipeline has all connected tasks, and the cause of the task's own failure", () => {
+test("the pipeline view includes all connected tasks and the cause of the requested task's failure", () => {
   const m = Graphs.begun();
   for (const leaf of ["a", "b", "unrelated"]) m.add(leaf);
   m.add("join", ["b", "a"]);
@@ -251,7 +251,7 @@ test("the view of a pipeline has all connected tasks, and the cause of the task'
   expect(pipelineOf(m, "b").first_cause?.task_id).toBe("a");
 });
 
-test("the view of a large pipeline is cut, and keeps the ancestors", () => {
+test("a large pipeline's view is truncated, but keeps the ancestors", () => {
   const m = Graphs.begun();
   m.chain(3);
   for (let nth = 0; nth < 2_100; nth++) m.add(`c${nth}`, ["t2"]);
@@ -264,7 +264,7 @@ test("the view of a large pipeline is cut, and keeps the ancestors", () => {
   ]);
 });
 
-test("a cancellation by tag counts the other tasks that fail with it, each once and in several reads", async () => {
+test("canceling by tag counts each affected dependent task once, across multiple reads", async () => {
   const m = Graphs.begun();
   m.add("shared", [], { tags: ["old", "new"] });
   m.add("old", ["shared"], { tags: ["old"] });

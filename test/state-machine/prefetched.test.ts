@@ -1,4 +1,4 @@
-/** The search trees of prefetched tasks, against a search that reads every task. */
+/** Checks the search trees of prefetched tasks against a linear scan. */
 import { expect, test } from "vitest";
 import type { TaskRecord } from "../../src/state-machine/index.ts";
 import { type Best, earlier, Prefetched } from "../../src/state-machine/scheduling/prefetched.ts";

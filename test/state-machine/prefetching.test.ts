@@ -1,4 +1,7 @@
-/** Workers that report phases: prefetched tasks, time limits, and staying with a loaded circuit. */
+/**
+ * Tests workers that report lease phases: prefetching, time limits, and sticking to a circuit whose key is
+ * loaded.
+ */
 import { expect, test } from "vitest";
 import type { LeasePhase, TaskView } from "../../src/state-machine/index.ts";
 import { LEAD_FACTOR } from "../../src/state-machine/scheduling/fair-share.ts";
@@ -20,7 +23,7 @@ function report(machine: Machine, lease_id: string, phase: LeasePhase, note?: st
   });
 }
 
-/** The worker proves `a` and has prefetched `b`. */
+/** Returns a state machine whose worker is proving `a` and has prefetched `b`. */
 function prefetched(): Machine {
   const machine = new Machine();
   join(machine, "w");
@@ -34,7 +37,7 @@ function prefetched(): Machine {
 const shown = (machine: Machine, task_id: string) =>
   machine.coordinator.query({ type: "task", task_id }) as TaskView;
 
-test("the time limit runs only while a task is proved", () => {
+test("the time limit applies only while a task is being proved", () => {
   const machine = prefetched();
   machine.pass(20_000);
   report(machine, "a.1", "delivering", "the store is full");
@@ -46,7 +49,7 @@ test("the time limit runs only while a task is proved", () => {
   expect(overdue).toEqual([[], ["b.1"]]);
 });
 
-test("neither a delivery nor a place for prefetching counts as a slot", () => {
+test("deliveries and prefetch capacity don't count as slots", () => {
   const machine = prefetched();
   machine.submit({ task_id: "c" });
   report(machine, "a.1", "delivering");
@@ -54,7 +57,7 @@ test("neither a delivery nor a place for prefetching counts as a slot", () => {
   expect(machine.coordinator.counts.circuits).toMatchObject([{ slots: 1, leased: 3 }]);
 });
 
-test("an idle worker gets a task that waits behind a proof, and it goes back only to a worker that can start it", () => {
+test("an idle worker takes over a prefetched task, which moves back only if the first worker can start it", () => {
   const machine = prefetched();
   join(machine, "idle");
   expect(machine.coordinator.grantable("idle", "boot-1", 2, machine.time)).toBe("yes");
@@ -65,7 +68,7 @@ test("an idle worker gets a task that waits behind a proof, and it goes back onl
   expect([machine.grant("w", 1), machine.grant("w", 2)]).toEqual([[], ["b.3"]]);
 });
 
-test("workers that all let a task wait do not pass it around for good", () => {
+test("a task isn't passed around forever between workers that never start it", () => {
   const machine = prefetched();
   join(machine, "other");
   machine.complete("a.1", "w");
@@ -74,7 +77,7 @@ test("workers that all let a task wait do not pass it around for good", () => {
   expect(machine.task("b").grants).toBe(16);
 });
 
-test("the wait behind other proofs does not lengthen the rest after a failure", () => {
+test("time spent waiting for a slot doesn't lengthen the backoff after a failure", () => {
   const machine = new Machine();
   join(machine, "w");
   machine.submit({ task_id: "t" });
@@ -88,20 +91,20 @@ test("the wait behind other proofs does not lengthen the rest after a failure", 
   }
 });
 
-test("a worker prefetches only what idle workers leave over", () => {
+test("a worker prefetches only if enough tasks remain for idle workers", () => {
   const machine = new Machine();
   for (const worker_id of ["u", "v", "w"]) join(machine, worker_id);
   for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
   expect(["u", "v", "w"].map((worker_id) => machine.grant(worker_id, 2).length)).toEqual([2, 1, 1]);
 });
 
-test("a pause takes back the tasks that have not begun", () => {
+test("pausing a circuit reclaims its leased tasks that haven't started", () => {
   const machine = prefetched();
   machine.apply({ type: "pause-circuit", name: "merkle", registered: false, paused: true });
   expect(["a", "b"].map((task_id) => shown(machine, task_id).waiting?.for)).toEqual(["proof", "resume"]);
 });
 
-test("a drain takes back the tasks that have not begun, also those that are reported later", () => {
+test("draining a worker reclaims its unstarted tasks, including those that it reports later", () => {
   const machine = prefetched();
   machine.submit({ task_id: "c" });
   report(machine, "a.1", "delivering");
@@ -121,13 +124,13 @@ test("a proof that began right after its download is resumed when its worker ret
   expect(machine.task("a")).toMatchObject({ status: "in_progress", losses: 0 });
 });
 
-test("a lost worker counts only for the task that it proved", () => {
+test("a lost worker counts against the task that it was proving, but not a prefetched one", () => {
   const machine = prefetched();
   machine.apply({ type: "set-worker-state", worker_id: "w", boot_id: "boot-1", state: "dead" });
   expect(["a", "b"].map((task_id) => machine.task(task_id).losses)).toEqual([1, 0]);
 });
 
-test("a task without a limit of its own follows its circuit's, also while it runs", () => {
+test("a task without its own time limit uses its circuit's, even if that changes while it runs", () => {
   const machine = new Machine();
   const limit = (max_runtime_ms: number) => {
     const command = putCircuit("r");
@@ -144,7 +147,7 @@ test("a task without a limit of its own follows its circuit's, also while it run
 });
 
 test.each([2_000, 120_000])(
-  "a worker whose change of circuit costs %i ms changes rarely, and starves no circuit",
+  "a worker that takes %i ms to switch circuits switches rarely, without starving either one",
   (cost_ms) => {
     const machine = new Machine();
     const proof_ms = cost_ms / 10;

@@ -1,6 +1,6 @@
 /**
- * What may be asked of the state machine, and that no answer holds what is for the holder of a lease alone, nor more
- * than a page.
+ * Tests the state machine's queries. A result must never exceed a page, or include secrets that only a
+ * lease's holder may see.
  */
 import { describe, expect, test } from "vitest";
 import { renderTask } from "../../src/api/render.ts";
@@ -26,7 +26,7 @@ function list(machine: Machine, filter: Filter): Page<TaskSummary> {
   return machine.coordinator.query({ type: "tasks", ...filter }) as Page<TaskSummary>;
 }
 
-/** Every item of every page, and how many pages there were. */
+/** Reads all pages, and returns the task IDs and the number of pages. */
 function walk(machine: Machine, filter: Filter): { readonly ids: readonly string[]; readonly pages: number } {
   const ids: string[] = [];
   let cursor: string | undefined;
@@ -41,7 +41,7 @@ function walk(machine: Machine, filter: Filter): { readonly ids: readonly string
   return { ids, pages };
 }
 
-/** Counts the ended tasks that are read: those are not in memory. */
+/** Creates a machine that counts reads of finished tasks, which a real replica doesn't keep in memory. */
 function counted() {
   let tasks = 0;
   const records = createMemoryRecords();
@@ -73,7 +73,7 @@ function counted() {
   return { machine, read };
 }
 
-/** So many tasks more come and are completed. */
+/** Submits and completes `count` more tasks. */
 function end(machine: Machine, count: number, more: object = {}): void {
   for (let at = 0; at < count; at++) machine.submit({ task_id: `ended-${at}`, ...more });
   for (let left = count; left > 0; left -= 500) {
@@ -82,7 +82,7 @@ function end(machine: Machine, count: number, more: object = {}): void {
 }
 
 describe("a list of tasks", () => {
-  test("comes newest first, in pages that neither repeat nor omit one while others arrive", () => {
+  test("is sorted newest first, and its pages don't repeat or skip tasks when new ones arrive", () => {
     const machine = filled();
     const first = list(machine, { limit: 2 });
     expect(first.items.map(({ task_id }) => task_id)).toEqual(["t5", "t4"]);
@@ -108,7 +108,7 @@ describe("a list of tasks", () => {
     expect(ids({ statuses: ["no such status"] })).toEqual([]);
   });
 
-  test("with a worker as its filter says how the last attempt of this worker ended", () => {
+  test("filtered by worker includes the outcome of that worker's last attempt", () => {
     const machine = new Machine();
     for (const worker_id of ["broken", "good"]) machine.register(worker_id);
     machine.submit({ task_id: "t1" });
@@ -125,7 +125,7 @@ describe("a list of tasks", () => {
     expect(outcome({})).toBeUndefined();
   });
 
-  test("reads a limited number of ended tasks for a page and returns a cursor", () => {
+  test("scans a limited number of finished tasks per page, and returns a cursor", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
     machine.submit({ task_id: "first", circuit: "range" });
@@ -147,7 +147,7 @@ describe("a list of tasks", () => {
     expect(walk(machine, { limit: 500 }).ids).toEqual(machine.tasks().map(({ task_id }) => task_id));
   });
 
-  test("of open tasks reads no ended tasks, with any filter", () => {
+  test("filtered to unfinished statuses reads no finished tasks", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
     for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id, circuit: "range", tags: ["x"] });
@@ -165,7 +165,7 @@ describe("a list of tasks", () => {
     expect([found.tasks, found.result]).toEqual([0, { items: ["e", "d"], next_cursor: expect.any(String) }]);
   });
 
-  test("of tasks that can be retried reads no completed tasks", () => {
+  test("that can be retried reads no completed tasks", () => {
     const { machine, read } = counted();
     machine.register("w", { slots: 500 });
     for (const task_id of ["a", "b", "c"]) machine.submit({ task_id, circuit: "range" });
@@ -189,7 +189,7 @@ describe("a list of tasks", () => {
     expect([ids, tasks]).toEqual([["delayed", "a", "c", "b"], 4]);
   });
 
-  test("has pages with a limited size in bytes, which neither repeat nor omit a task", () => {
+  test("limits the size of each page in bytes, without repeating or skipping tasks", () => {
     const machine = new Machine();
     const tags = Array.from({ length: 16 }, (_, at) => `${at}`.padEnd(64, "x"));
     for (let at = 0; at < 1_200; at++) machine.submit({ task_id: `t${at}`, tags });
@@ -198,7 +198,7 @@ describe("a list of tasks", () => {
     expect(pages).toBeGreaterThan(3);
   });
 
-  test("has pages of the same length with large inputs", () => {
+  test("fits just as many tasks on a page when their inputs are large", () => {
     const machine = new Machine();
     machine.register("w", { slots: 500 });
     const leaves = Array.from({ length: 1_000 }, (_, at) => at.toString(16).padStart(64, "0"));
@@ -209,7 +209,7 @@ describe("a list of tasks", () => {
 });
 
 describe("a list of workers", () => {
-  test("comes in the order of their names, in pages bounded in number and bytes", () => {
+  test("is sorted by ID, with pages limited by count and size", () => {
     const machine = new Machine();
     const labels = Object.fromEntries(Array.from({ length: 32 }, (_, at) => [`k${at}`, "x".repeat(256)]));
     const worker = { boot_id: "b", max_concurrent_tasks: 1, circuits: [], labels };
@@ -232,10 +232,10 @@ describe("a list of workers", () => {
   });
 });
 
-describe("a secret of a lease", () => {
+describe("a lease's secret data", () => {
   const secrets = ["0x5ec4e7", "424242", "c0ffee", "boot-1", "00000000000000a1", "d16e57"];
 
-  test("is in no query result, before and after the task has ended", () => {
+  test("never appears in a query result, whether or not the task has finished", () => {
     const machine = new Machine();
     machine.register("w", { slots: 2 });
     for (const task_id of ["a", "b"]) {
@@ -259,7 +259,7 @@ describe("a secret of a lease", () => {
     }
   });
 
-  test("cannot be rendered by mistake, because a record has another type than a view", () => {
+  test("can't be rendered by mistake, because records and views have different types", () => {
     const record = new Machine().tasks()[0] as TaskRecord;
     // @ts-expect-error The whole record has the input in it.
     const show = () => renderTask(record);
@@ -343,7 +343,7 @@ test("workers are filtered by state and circuit, and the circuits are counted", 
     { name: "range", waiting: 0, leased: 0, provers: 2, slots: 5 },
   ];
   machine.coordinator.takeChanges();
-  // The same after the state was built anew from its records.
+  // The counts must be the same after the state is rebuilt from its records.
   for (const { coordinator } of [machine, new Machine(machine.records)])
     expect(coordinator.counts.circuits.toSorted((a, b) => (a.name < b.name ? -1 : 1))).toEqual(counted);
 });

@@ -1,4 +1,4 @@
-/** The tests that every record store must pass, in memory or with tables. */
+/** The contract tests for every record store, whether it is backed by memory or by tables. */
 import { expect, test } from "vitest";
 import type { Arrival, Records, TaskRecord } from "../../src/state-machine/index.ts";
 import { taskOf } from "./machine.ts";
@@ -30,7 +30,7 @@ export function recordsSuite(create: () => Records): void {
     records.delete("content", "key");
   });
 
-  test("tables do not share keys, and any text is a key", () => {
+  test("tables have separate key spaces, and any string is a valid key", () => {
     const records = create();
     for (const key of ["", "__proto__", "a\nb", "ä\u0000"]) {
       records.put("content", key, { v: 1, task_id: key });
@@ -58,7 +58,7 @@ export function recordsSuite(create: () => Records): void {
     ]);
   });
 
-  test("tasks are read newest first from any position, also after others were changed or deleted", () => {
+  test("tasks are read newest first from any position, even after updates and deletions", () => {
     const records = create();
     for (const sequence of [1, 3, 5, 7, 9])
       records.put("tasks", `t${sequence}`, task(`t${sequence}`, sequence));
@@ -73,7 +73,7 @@ export function recordsSuite(create: () => Records): void {
     expect(ids(records.newestTasks(9))).toEqual(["t7", "t3", "t1"]);
   });
 
-  test("sequence numbers of open and ended tasks are read oldest first, in limited chunks", () => {
+  test("the sequence numbers of all tasks are read oldest first, in limited chunks", () => {
     const records = create();
     for (let sequence = 1; sequence <= 1_199; sequence += 2) {
       const task_id = `t${sequence}`;

@@ -1,6 +1,4 @@
-/**
- * What repeated commands, repeated idempotency keys and Critical events do.
- */
+/** Tests duplicate command IDs, reused idempotency keys and Critical events. */
 import { describe, expect, test } from "vitest";
 import { COMMAND_MS, COMMANDS_MAX, KEY_MS, KEYS_MAX } from "../../src/state-machine/apply/idempotency.ts";
 import { type BucketRecord, type Command, RULES_VERSION } from "../../src/state-machine/index.ts";
@@ -17,7 +15,7 @@ const event = (body: string, key?: string, digest = body) =>
     ...(key === undefined ? {} : { client_key: { scope: "token events", key, digest } }),
   }) as const;
 
-test("the metrics show how long idempotency keys last: less than a day after a million newer ones", () => {
+test("the reported lifetime of idempotency keys drops below a day when the key limit is reached", () => {
   const records = createMemoryRecords();
   const entries = [{ key: "s\nk", index: 1 }];
   records.put("key_order", "0", { v: 1, time: START, entries });
@@ -39,7 +37,7 @@ describe("a command id", () => {
     expect(machine.coordinator.eventCount).toBe(1);
   });
 
-  test("is remembered also if its command was refused", () => {
+  test("is remembered even if its command was rejected", () => {
     const machine = new Machine();
     const body = { type: "drain-worker", worker_id: "w" } as const;
     const first = machine.apply(body, "id");
@@ -57,7 +55,7 @@ describe("a command id", () => {
     expect(Array.from(machine.records.live("commands"))).toHaveLength(1);
   });
 
-  test("is forgotten earlier only after very many newer commands", () => {
+  test("is evicted early only after COMMANDS_MAX newer commands", () => {
     const machine = new Machine();
     machine.apply(event("one"), "id");
     for (let at = 0; at < COMMANDS_MAX - 1; at++)
@@ -96,7 +94,7 @@ describe("a command id", () => {
 });
 
 describe("an idempotency key", () => {
-  test("repeated with the same body returns the first result marked as a repeat, also if the command id repeats", () => {
+  test("reused with the same body returns the original result as a replay, even if the command is also resent", () => {
     const machine = new Machine();
     const first = machine.apply(event("one", "key"));
     expect(first.replayed).toBe(false);
@@ -106,7 +104,7 @@ describe("an idempotency key", () => {
     expect(machine.coordinator.eventCount).toBe(1);
   });
 
-  test("repeated with another body is refused and changes nothing", () => {
+  test("reused with a different body is rejected and changes nothing", () => {
     const machine = new Machine();
     machine.apply(event("one", "key"));
     const { outcome, replayed } = machine.apply(event("two", "key"));
@@ -125,7 +123,7 @@ describe("an idempotency key", () => {
     });
   });
 
-  test("lasts a day, and another day when it is used again afterwards", () => {
+  test("expires after a day, and can then be reused for another day", () => {
     const machine = new Machine();
     machine.apply(event("one", "key"));
     machine.time += KEY_MS / 2;
@@ -143,7 +141,7 @@ describe("an idempotency key", () => {
   });
 });
 
-test("an idempotency key used again is not forgotten with its first use", () => {
+test("an idempotency key reused after expiry isn't evicted along with its first use", () => {
   const machine = new Machine();
   machine.apply(event("one", "key"));
   machine.time += KEY_MS / 2;
@@ -166,7 +164,7 @@ function emptyStore() {
   return { buckets, store };
 }
 
-test("a ring forgets from the oldest on, in whole buckets, by age and by number", () => {
+test("a ring evicts entire buckets, oldest first, by age and by count", () => {
   const { buckets, store } = emptyStore();
   const ring = new Ring<number>(store, 3 * BUCKET_ENTRIES, { oldest: 0, next: 0 });
   const dropped: number[] = [];
@@ -196,7 +194,7 @@ test("a single large entry of a ring has its own bucket", () => {
     ring.expire(0, (entry) => dropped.push(entry));
     const kept = [...buckets.values()].flatMap(({ entries }) => entries);
     expect(kept).toEqual(Array.from(kept, (_, nth) => dropped.length + nth));
-    // What stands between two that are alone is dropped together.
+    // The entries between two large ones share a bucket, so they are evicted together.
     expect(kept.length).toBeGreaterThanOrEqual(Math.min(at + 1, max - 1));
     expect(kept.length).toBeLessThanOrEqual(max);
     if (at % 50 === 0) ring = new Ring<number>(store, max, ring.position);
@@ -237,7 +235,7 @@ describe("events", () => {
   });
 });
 
-test("refusals that quote the client's input fit into their record with any length", () => {
+test("rejections that quote the client's input fit in their record, however long the input is", () => {
   const machine = new Machine();
   for (let at = 0; at < BUCKET_ENTRIES; at++) {
     const lease_id = "\u0001".repeat(16_000);

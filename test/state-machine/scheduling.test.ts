@@ -38,7 +38,7 @@ describe("a grant", () => {
     for (const max of [1, 0, -1, Number.NaN]) expect(machine.grant("w", max)).toEqual([]);
   });
 
-  test("returns leases again that no heartbeat has listed, because the worker may not know them", () => {
+  test("resends leases that no heartbeat has listed, because the worker may not have received them", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
     for (const task_id of ["a", "b", "c", "d"]) machine.submit({ task_id });
@@ -46,13 +46,13 @@ describe("a grant", () => {
     machine.apply({ type: "start-leases", lease_ids: ["a.1"] });
     machine.time += 1;
     machine.grant("w", 1);
-    // It believes that two slots are free, we count one.
+    // The worker thinks that it has two free slots, but the cluster counts only one.
     expect(machine.grant("w", 2)).toEqual(["b.1", "c.1"]);
     expect(machine.leases("w")).toEqual(["a.1", "b.1", "c.1"]);
     expect(machine.task("b").grants).toBe(1);
   });
 
-  test("returns the newest of these leases again, because the worker probably works on the others", () => {
+  test("resends the newest unacknowledged leases, because the worker is probably proving the others", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
     for (const task_id of ["a", "b", "c"]) {
@@ -64,7 +64,7 @@ describe("a grant", () => {
     expect(machine.grant("w", 2)).toEqual(["b.1", "c.1"]);
   });
 
-  test("returns leases again in their original order: older ones first, then by priority", () => {
+  test("resends leases in their original order: by grant time, then by priority", () => {
     const machine = new Machine();
     machine.register("w", { slots: 3 });
     machine.submit({ task_id: "old" });
@@ -90,7 +90,7 @@ describe("a grant", () => {
     expect(machine.leases("w")).toEqual(["a.1"]);
   });
 
-  test("is refused for an unknown or dead worker and for an older process", () => {
+  test("is rejected for an unknown or dead worker, and for a worker's previous process", () => {
     const machine = new Machine();
     const ask = () =>
       machine.apply({ type: "grant-leases", worker_id: "w", boot_id: "boot-1", max: 1, nonce: "" }).outcome;
@@ -224,15 +224,19 @@ describe("waiting time compensates for priority", () => {
       machine.time += 10 * PRIORITY_STEP_MS;
       if (machine.time - began > 10 ** 9) throw new Error("it starves");
     }
-    // Twice as many come as are served: what came before its bound is served before it.
+    // Tasks arrive twice as fast as they are served, and all that arrive in the first 200 minutes go ahead of
+    // this one.
     expect(machine.time - began).toBeLessThanOrEqual(2 * 200 * PRIORITY_STEP_MS + 10 * PRIORITY_STEP_MS);
   });
 });
 
-describe("a log from before waiting time counted", () => {
+describe("a log from before priority aging", () => {
   const minutes = (count: number) => count * PRIORITY_STEP_MS;
 
-  /** As version 1 wrote it: grants that meant something else. */
+  /**
+   * Submits tasks that version 1, which ignores waiting time, grants in a different order than later
+   * versions.
+   */
   function old(machine: Machine): void {
     machine.submit({ task_id: "old" });
     machine.time += minutes(60);
@@ -249,7 +253,7 @@ describe("a log from before waiting time counted", () => {
       nonce: "",
     } as CommandBody).outcome;
 
-  test("replays to the leases that were granted then, and the first new grant switches to the new rules", () => {
+  test("replays to its original leases, and the first newer grant enables aging", () => {
     const machine = new Machine();
     machine.v = 1;
     machine.register("w", { slots: 9 });

@@ -20,7 +20,7 @@ describe("submission", () => {
     });
   });
 
-  test("the same content again returns the first task while that is open or completed", () => {
+  test("resubmitting the same content returns the original task, whether it is unfinished or completed", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a", content_hash: "same" });
@@ -35,7 +35,7 @@ describe("submission", () => {
     expect(machine.coordinator.task("b")).toBeUndefined();
   });
 
-  test("a duplicate adds its tags to the open or completed task, which keeps the newest 16", () => {
+  test("a duplicate adds its tags to the existing task, which keeps the newest 16", () => {
     const machine = new Machine();
     machine.register("w");
     const again = (...tags: string[]) => machine.submit({ task_id: "b", content_hash: "same", tags });
@@ -50,7 +50,7 @@ describe("submission", () => {
     expect(machine.coordinator.counts.tasks).toMatchObject({ pending: 0, completed: 1 });
   });
 
-  test("by rules 8, a duplicate adds no tags", () => {
+  test("a duplicate adds no tags in state machine version 8", () => {
     const machine = new Machine();
     machine.v = 8;
     machine.submit({ task_id: "a", content_hash: "same", tags: ["first"] });
@@ -58,7 +58,7 @@ describe("submission", () => {
     expect(machine.task("a").tags).toEqual(["first"]);
   });
 
-  test("the content of a failed task creates a new task", () => {
+  test("resubmitting a failed task's content creates a new task", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a", content_hash: "same" });
@@ -74,7 +74,7 @@ describe("submission", () => {
     });
   });
 
-  test("the same task id again returns the same task, not marked as cached", () => {
+  test("resubmitting the same task ID returns that task without marking it as cached", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.time += 3_600_000;
@@ -87,7 +87,7 @@ describe("submission", () => {
 });
 
 describe("retries", () => {
-  test("a retryable failure spends an attempt and keeps its worker from the task, twice as long each time, up to a minute", () => {
+  test("a retryable failure uses an attempt, and its worker backs off exponentially for up to a minute", () => {
     const pauses = Array.from({ length: 10 }, (_, at) => backoff("some-task", at + 1));
     pauses.forEach((pause, at) => {
       const base = Math.min(60_000, 1_000 * 2 ** at);
@@ -113,7 +113,7 @@ describe("retries", () => {
     expect(machine.grant("w", 1)).toEqual(["a.2"]);
   });
 
-  test("a task fails with its last error when its attempts are spent", () => {
+  test("a task fails with its last error when it runs out of attempts", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a", max_attempts: 2 });
@@ -132,7 +132,7 @@ describe("retries", () => {
     expect(machine.grant("w", 1)).toEqual([]);
   });
 
-  test("a failure that is not retryable ends the task at once", () => {
+  test("a non-retryable failure fails the task immediately", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a" });
@@ -140,7 +140,7 @@ describe("retries", () => {
     expect(machine.fail("a.1", "w", false)).toMatchObject({ status: "failed" });
   });
 
-  test("a released lease spends no attempt, and the task is available at once, also for the same worker", () => {
+  test("a released lease uses no attempt, and the task is immediately available, even to the same worker", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "a" });
@@ -156,7 +156,7 @@ describe("retries", () => {
     expect(machine.coordinator.counts.assignments_failed).toBe(0);
   });
 
-  test("a task that is retried for weeks keeps its first and last attempts and the number of all", () => {
+  test("a task retried 500 times keeps only its first and last 32 attempts, plus the total count", () => {
     const machine = new Machine();
     machine.register("w");
     machine.submit({ task_id: "hopeless", max_attempts: 1 });
@@ -195,11 +195,11 @@ describe("retries", () => {
   });
 });
 
-describe("pruning tasks that have ended", () => {
+describe("pruning finished tasks", () => {
   const forget = (machine: Machine, ended_before: number) =>
     machine.apply({ type: "forget-tasks", ended_before, limit: 10 });
 
-  test("leaves a task until its retention is over", () => {
+  test("keeps a task until its retention period is over", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     machine.apply({ type: "cancel-task", task_id: "a" });
@@ -209,7 +209,7 @@ describe("pruning tasks that have ended", () => {
     expect(machine.coordinator.task("a")).toBeUndefined();
   });
 
-  test("counts from the last end of a task that was retried", () => {
+  test("measures a retried task's retention from when it last finished", () => {
     const machine = new Machine();
     const first_end = machine.time;
     machine.submit({ task_id: "a" });

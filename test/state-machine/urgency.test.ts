@@ -1,4 +1,7 @@
-/** A prefetch is a hint: which task a free slot gets, and which key a worker loads. The heartbeats go through the leader's code. */
+/**
+ * Tests which task a free slot gets and which key a worker loads. Prefetching doesn't commit a task to a
+ * worker, so the scheduler can move or displace it. Heartbeats go through the real leader code.
+ */
 import { expect, test, vi } from "vitest";
 import { WorkerLiveness } from "../../src/replica/leader/worker-liveness.ts";
 import type { FailLease } from "../../src/state-machine/commands.ts";
@@ -35,7 +38,7 @@ class Fleet extends Machine {
     return granted;
   }
 
-  /** Returns the directive for the first lease. */
+  /** Sends a heartbeat with the given lease phases, and returns the directive for the first lease. */
   beat(worker_id: string, phases: Record<string, LeasePhase>): string | undefined {
     return this.answers(worker_id, phases)[0]?.directive;
   }
@@ -51,7 +54,7 @@ class Fleet extends Machine {
     return answer.result.leases;
   }
 
-  /** A new worker proves one task, and has prefetched the next. */
+  /** Adds a worker that is proving one task and has prefetched another. */
   busy(worker_id: string, running: string, prefetched: string, task: Task = {}): void {
     this.join(worker_id);
     this.add(running, { circuit: task.circuit ?? "merkle" });
@@ -60,7 +63,10 @@ class Fleet extends Machine {
     this.beat(worker_id, { [this.pull(worker_id, 1)[0] ?? ""]: "waiting" });
   }
 
-  /** A new worker fails six bad inputs twice, which pauses it. They are then cancelled. */
+  /**
+   * Adds a worker and gets it paused by having it fail six bad tasks twice each. Those tasks are then
+   * canceled.
+   */
   paused(worker_id: string): void {
     const bad = "1 2 3 4 5 6";
     this.register(worker_id, { slots: 1 });
@@ -73,7 +79,7 @@ class Fleet extends Machine {
     expect(this.coordinator.failingWorkers).toBe(1);
   }
 
-  /** Gives the circuit its usual time. */
+  /** Sets the circuit's usual proving time by completing one task in `ms`. */
   measure(circuit: string, ms: number): void {
     this.register("once", { circuits: [circuit] });
     this.add(`first-${circuit}`, { circuit });
@@ -108,7 +114,7 @@ test("a free slot takes an urgent task from another worker before the queue's, a
 });
 
 test.each(["merkle", "range"])(
-  "an urgent task of %s arrives at a pool that has prefetched six, and overtakes them",
+  "an urgent %s task overtakes the six tasks that a pool has prefetched",
   (circuit) => {
     const fleet = new Fleet();
     fleet.join("w", 6);
@@ -122,7 +128,7 @@ test.each(["merkle", "range"])(
   },
 );
 
-test("a heartbeat's answer corrects the order in which a worker holds its prefetched tasks", () => {
+test("a heartbeat response corrects the order of a worker's prefetched tasks", () => {
   const fleet = new Fleet();
   fleet.join("w", 2);
   fleet.add("a urgent", { priority: 50 });
@@ -137,7 +143,7 @@ test("a heartbeat's answer corrects the order in which a worker holds its prefet
 test.each([
   { type: "pause-circuit", name: "merkle", registered: false, paused: true },
   { type: "drain-worker", worker_id: "w" },
-] as const)("a worker that asks again whether it may start a task learns of $type", (command) => {
+] as const)("a worker that asks again to start a task is told to halt after $type", (command) => {
   const fleet = new Fleet();
   fleet.busy("w", "a", "b");
   expect(fleet.answers("w", { "b.1": "proving" })[0]).not.toHaveProperty("halted");
@@ -145,7 +151,7 @@ test.each([
   expect(fleet.answers("w", { "b.1": "proving" })).toMatchObject([{ directive: "continue", halted: true }]);
 });
 
-test("a start is refused while a more urgent lease is on its way to the pool, but not once the pool has it", () => {
+test("a start is denied while a more urgent lease is in transit to the pool, but not once the pool has it", () => {
   for (const [listed, directive] of [
     [{}, "lost"],
     [{ "urgent.1": "waiting" }, "continue"],
@@ -162,7 +168,7 @@ test.each([
   ["a more urgent task of its circuit", 13, "merkle", "lost"],
   ["no task of another circuit", 13, "range", "continue"],
   ["no task by rules 12", 12, "merkle", "continue"],
-])("a task that was refused twice makes way for %s", (_, rules, circuit, third) => {
+])("a task that has been displaced twice yields to %s", (_, rules, circuit, third) => {
   const fleet = new Fleet();
   fleet.v = rules;
   fleet.busy("w", "u0", "b");
@@ -177,7 +183,10 @@ test.each([
   expect(directives).toEqual(["lost", "lost", third]);
 });
 
-/** The worker `w` proves `u2`, and has prefetched `b`, which has made way twice. */
+/**
+ * Sets up worker `w` so that it is proving `u2` and has prefetched `b`, which has already been displaced
+ * twice.
+ */
 function movedTwice(fleet: Fleet): void {
   fleet.busy("w", "u0", "b");
   for (const nth of [1, 2]) {
@@ -192,7 +201,7 @@ function movedTwice(fleet: Fleet): void {
 test.each([
   ["makes way for a more urgent one", 100, "lost"],
   ["does not make way for an overdue one", 0, "continue"],
-])("a task that was moved twice before the finalising %s at another worker", (_, priority, directive) => {
+])("a task moved twice before the upgrade to version 13 %s at another worker", (_, priority, directive) => {
   const fleet = new Fleet();
   fleet.v = 12;
   movedTwice(fleet);
@@ -207,18 +216,21 @@ test.each([
 test.each([
   [12, "overdue.2"],
   [13, "urgent.1"],
-])("by rules %i, the slot that an overdue task wins for its circuit goes to %s", (rules, lease_id) => {
-  const fleet = new Fleet();
-  fleet.v = rules;
-  fleet.measure("merkle", 1_000);
-  fleet.busy("slow", "long", "overdue");
-  fleet.pass(20_000);
-  fleet.add("rival", { circuit: "range" });
-  fleet.add("urgent", { priority: 1 });
-  fleet.join("free", 0);
-  // The worker has the key of the rival's circuit, so that circuit is next.
-  expect(fleet.pull("free", 1, { merkle: 1_000 })).toEqual([lease_id]);
-});
+])(
+  "in state machine version %i, the slot that an overdue task wins for its circuit goes to %s",
+  (rules, lease_id) => {
+    const fleet = new Fleet();
+    fleet.v = rules;
+    fleet.measure("merkle", 1_000);
+    fleet.busy("slow", "long", "overdue");
+    fleet.pass(20_000);
+    fleet.add("rival", { circuit: "range" });
+    fleet.add("urgent", { priority: 1 });
+    fleet.join("free", 0);
+    // The worker has the key of the rival's circuit, so that circuit is next.
+    expect(fleet.pull("free", 1, { merkle: 1_000 })).toEqual([lease_id]);
+  },
+);
 
 test.each([
   ["has the same priority", {}],
@@ -226,7 +238,7 @@ test.each([
   ["belongs to another tenant", { priority: 100, owner: "a", takes_turns: true }],
   ["needs a label that the worker lacks", { priority: 100, requires: { gpu: "a100" } }],
   ["is not due", { priority: 100, delay_ms: 60_000 }],
-] as const)("a start is not refused for a task that %s", (_, other) => {
+] as const)("a start isn't denied in favor of a task that %s", (_, other) => {
   const fleet = new Fleet();
   fleet.busy("w", "a", "b");
   fleet.pass(61_000);
@@ -234,7 +246,7 @@ test.each([
   expect(fleet.beat("w", { "b.1": "proving" })).toBe("continue");
 });
 
-test("a proof that may have begun unasked is never refused", () => {
+test("a start is never denied if the proof may already have begun without permission", () => {
   const fleet = new Fleet();
   fleet.busy("w", "a", "b");
   fleet.beat("w", { "b.1": "fetching" });
@@ -247,18 +259,21 @@ test.each([
   { waited_ms: 20_000, directive: "lost" },
   { waited_ms: 5_999, deadline_ms: 12_000, directive: "continue" },
   { waited_ms: 6_000, deadline_ms: 12_000, directive: "lost" },
-])("between equals, with proofs of 10 s: %j", ({ waited_ms, deadline_ms, directive }) => {
-  const fleet = new Fleet();
-  fleet.measure("merkle", 10_000);
-  fleet.busy("slow", "long", "stuck", deadline_ms ? { deadline: fleet.time + deadline_ms } : {});
-  fleet.pass(waited_ms - 5_000);
-  fleet.busy("quick", "a", "b");
-  fleet.pass(5_000);
-  expect(fleet.beat("quick", { "b.1": "proving" })).toBe(directive);
-  expect(fleet.task("stuck").status).toBe(directive === "lost" ? "pending" : "in_progress");
-});
+])(
+  "at equal priority with 10 s proofs, a prefetched task is moved only once it is overdue: %j",
+  ({ waited_ms, deadline_ms, directive }) => {
+    const fleet = new Fleet();
+    fleet.measure("merkle", 10_000);
+    fleet.busy("slow", "long", "stuck", deadline_ms ? { deadline: fleet.time + deadline_ms } : {});
+    fleet.pass(waited_ms - 5_000);
+    fleet.busy("quick", "a", "b");
+    fleet.pass(5_000);
+    expect(fleet.beat("quick", { "b.1": "proving" })).toBe(directive);
+    expect(fleet.task("stuck").status).toBe(directive === "lost" ? "pending" : "in_progress");
+  },
+);
 
-test("tasks that have all waited for several proofs stay where they are", () => {
+test("prefetched tasks aren't moved if they have all waited about equally long", () => {
   const fleet = new Fleet();
   fleet.measure("merkle", 1_000);
   fleet.busy("v", "a", "b");
@@ -293,7 +308,7 @@ test("two backlogs of unequal priority share the workers, and waste no prefetch"
   expect(refused).toEqual([]);
 });
 
-test("by rules 9 no start is refused", () => {
+test("state machine version 9 never denies a start", () => {
   const fleet = new Fleet();
   fleet.v = 9;
   fleet.busy("w", "a", "b");
@@ -308,7 +323,7 @@ test.each([
   { load_ms: 4_000, queued: "c d", after_ms: 0, takes: ["c.1"] },
   { load_ms: 4_000, queued: "", after_ms: 6_000, takes: ["b.2"] },
 ])(
-  "an idle worker loads a key only if the loaded one, with proofs of 2 s, would begin later or is overdue: %j",
+  "with 2 s proofs, an idle worker loads a key only if the worker that has it would start later or is overdue: %j",
   ({ load_ms, queued, after_ms, takes }) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
@@ -337,12 +352,13 @@ test.each([
   },
 );
 
-// The leader proposes a grant again at once if it was empty although the preview found a task.
+// The preview and the grant must agree, because the leader immediately proposes another grant if the preview
+// found a task but the grant was empty.
 test.each([
   { is_busy: false, takes: ["bad.4"] },
   { is_busy: true, takes: [] },
 ])(
-  "a worker that leaves the other tasks to a loaded one starts a doubted task, but prefetches none: %j",
+  "a worker that defers to one with the key loaded can start a repeatedly failed task, but not prefetch it: %j",
   ({ is_busy, takes }) => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
@@ -365,29 +381,33 @@ test.each([
   },
 );
 
-// A replica that has restarted lists the prefetched tasks in another order than that of the heartbeats.
+// The result must not depend on heartbeat order, because a restarted replica lists the prefetched tasks in a
+// different order.
 test.each([
   ["u", "v"],
   ["v", "u"],
-])("the first of two tasks that pass an overdue one is moved, if %s reports before %s", (...reporting) => {
-  const fleet = new Fleet();
-  fleet.measure("merkle", 10_000);
-  fleet.busy("slow", "long", "stuck");
-  fleet.add("of-u of-v", { priority: 5, delay_ms: 600_000 });
-  for (const id of ["u", "v"]) {
-    fleet.join(id);
-    fleet.add(`long-${id}`);
-    fleet.beat(id, { [fleet.pull(id, 1)[0] ?? ""]: "proving" });
-  }
-  fleet.pass(600_000);
-  for (const id of ["u", "v"]) fleet.pull(id, 1);
-  for (const id of reporting) fleet.beat(id, { [`of-${id}.1`]: "waiting" });
-  fleet.add("queued", { priority: 5 });
-  fleet.register("free");
-  expect(fleet.pull("free", 1)).toEqual(["of-u.2"]);
-});
+])(
+  "the earlier of two tasks that outrank an overdue one is moved, if %s reports before %s",
+  (...reporting) => {
+    const fleet = new Fleet();
+    fleet.measure("merkle", 10_000);
+    fleet.busy("slow", "long", "stuck");
+    fleet.add("of-u of-v", { priority: 5, delay_ms: 600_000 });
+    for (const id of ["u", "v"]) {
+      fleet.join(id);
+      fleet.add(`long-${id}`);
+      fleet.beat(id, { [fleet.pull(id, 1)[0] ?? ""]: "proving" });
+    }
+    fleet.pass(600_000);
+    for (const id of ["u", "v"]) fleet.pull(id, 1);
+    for (const id of reporting) fleet.beat(id, { [`of-${id}.1`]: "waiting" });
+    fleet.add("queued", { priority: 5 });
+    fleet.register("free");
+    expect(fleet.pull("free", 1)).toEqual(["of-u.2"]);
+  },
+);
 
-test("a pull that leaves all prefetched tasks to loaded workers reads each task only a few times", () => {
+test("a pull that leaves all prefetched tasks to workers with the key loaded reads each task only a few times", () => {
   const fleet = new Fleet();
   const workers = 60;
   fleet.measure("merkle", 2_000);
@@ -411,7 +431,9 @@ test.each([
   expect(fleet.pull("healthy", 1)).toEqual(["urgent.2"]);
 });
 
-/** The worker `slow` prefetches these tasks after each of the given workers has failed them. */
+/**
+ * Submits the tasks, has each worker in `failures` fail them, and then has the worker `slow` prefetch them.
+ */
 function prefetchedAfter(fleet: Fleet, task_ids: string, failures: Record<string, FailureCause>): void {
   fleet.join("slow", 2);
   fleet.add("long");
@@ -434,7 +456,7 @@ function prefetchedAfter(fleet: Fleet, task_ids: string, failures: Record<string
   for (const lease_id of fleet.pull("slow", 2)) fleet.beat("slow", { [lease_id]: "waiting" });
 }
 
-test("a paused worker takes over one task that has failed twice for each pause", () => {
+test("a paused worker takes over only one twice-failed task per cooldown", () => {
   const fleet = new Fleet();
   fleet.paused("healthy");
   fleet.register("healthy", { slots: 2 });
@@ -448,7 +470,7 @@ test.each([
   ["transient", ["a.3"]],
   ["machine", []],
 ] as const)(
-  "an idle worker takes over a task that it has failed only after a lost connection: %s",
+  "an idle worker takes over a task that it has failed only if the failure was transient: %s",
   (cause, granted) => {
     const fleet = new Fleet();
     failedAndPrefetched(fleet, { cause });
@@ -478,7 +500,7 @@ function failedAndPrefetched(fleet: Fleet, failure: Failure, { times = 1, max_at
 }
 
 function prefetchBehindLong(fleet: Fleet): void {
-  // A worker prefetches only what idle workers leave over.
+  // Add a filler, because a worker prefetches only if enough tasks remain for idle workers.
   const filler = `filler-${fleet.log.length}`;
   fleet.add(filler, { priority: -100 });
   fleet.beat("slow", { [fleet.pull("slow", 1)[0] ?? ""]: "waiting" });
@@ -529,7 +551,7 @@ test("a worker that proves other tasks takes back a task that it cannot prove at
   expect(taken).toEqual([true, true, true, true, false]);
 });
 
-test("a grant reads as many tasks beside 1,200 prefetched ones as beside 300", () => {
+test("a grant reads no more records with 1,200 prefetched tasks than with 300", () => {
   const readsBeside = (workers: number): number => {
     const fleet = new Fleet();
     fleet.measure("merkle", 2_000);
@@ -543,7 +565,8 @@ test("a grant reads as many tasks beside 1,200 prefetched ones as beside 300", (
     fleet.register("free", { slots: 4 });
     fleet.add("queued");
     const reads = vi.spyOn(fleet.records, "get");
-    // These find a task in the queue, none in the queue, an overdue one, and one whose key the worker must load.
+    // The four pulls cover a queued task, an empty queue, an overdue task, and a task whose key the worker
+    // must load.
     const granted = [fleet.pull("free", 1), fleet.pull("free", 1)];
     fleet.pass(60_000);
     fleet.add("later");

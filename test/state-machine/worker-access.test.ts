@@ -1,4 +1,4 @@
-/** Patterns of circuits, and which token may act for a worker. */
+/** Tests circuit name patterns, and which tokens may act on behalf of a worker. */
 import { expect, test } from "vitest";
 import { mayUseCircuit } from "../../src/state-machine/owners.ts";
 import type { WorkerRecord } from "../../src/state-machine/records.ts";
@@ -17,7 +17,7 @@ test.each([
   );
 });
 
-test("a worker without an owner works with any token that has its circuits, and an operator may act for every worker", () => {
+test("an ownerless worker accepts any token that allows its circuits, and an operator may act for every worker", () => {
   const ownerless = { worker_id: "w", circuits: ["merkle"] } as unknown as WorkerRecord;
   const owned = { ...ownerless, owner: "gpu" };
   expect(workerRefusal(ownerless, { owner: "rig" })).toBeUndefined();

@@ -30,7 +30,7 @@ describe("registering", () => {
     });
   });
 
-  test("with a new boot id ends the old leases, which counts as a loss but spends no attempt", () => {
+  test("with a new boot ID ends the old leases, which counts as a loss but uses no attempt", () => {
     const machine = withLease();
     machine.apply({ type: "drain-worker", worker_id: "w" });
     expect(machine.register("w", { boot_id: "boot-2" })).toMatchObject({ created: false, leases: [] });
@@ -64,7 +64,7 @@ describe("registering", () => {
 });
 
 describe("a worker's state", () => {
-  test("dead ends all its leases as losses", () => {
+  test("changing to dead ends all its leases as losses", () => {
     const machine = withLease();
     setState(machine, "suspect");
     expect(machine.leases("w")).toEqual(["a.1"]);
@@ -92,7 +92,7 @@ describe("a worker's state", () => {
     expect(machine.coordinator.worker("w")?.state).toBe("active");
   });
 
-  test("dead lasts until the worker registers", () => {
+  test("stays dead until the worker registers again", () => {
     const machine = withLease();
     setState(machine, "dead");
     setState(machine, "active");
@@ -133,7 +133,7 @@ test("counters do not change when workers are removed or the state machine resta
   }
 });
 
-test("thousands of workers with long names do not share one record, and more than ten thousand are refused", () => {
+test("records stay small with 10,000 long-named workers, and further registrations are rejected", () => {
   const machine = new Machine();
   const nameOf = (nth: number) => `${"w".repeat(120)}-${nth}`;
   for (let nth = 0; nth < WORKERS_MAX; nth++) {
@@ -157,13 +157,13 @@ test("thousands of workers with long names do not share one record, and more tha
   expect(machine.coordinator.backlogRefusal(registration(nameOf(0)), unlimited)).toBeUndefined();
 });
 
-describe("a worker's counts", () => {
+describe("a worker's lease counters", () => {
   const countsOf = ({ coordinator }: Machine) => {
     const { leases_granted, leases_completed, leases_failed } = coordinator.worker("w") ?? {};
     return { leases_granted, leases_completed, leases_failed };
   };
 
-  test("are of its completed and failed leases, with those lost while it restarts or is silent", () => {
+  test("track completed and failed leases, including those lost when it restarts or dies", () => {
     const machine = new Machine();
     machine.register("w", { slots: 5 });
     for (const task_id of ["a", "b", "c", "d", "e"]) machine.submit({ task_id });
@@ -183,7 +183,7 @@ describe("a worker's counts", () => {
     expect(countsOf(new Machine(machine.records))).toEqual(expected);
   });
 
-  test("have a lease that was lost only as completed if its proof was accepted late", () => {
+  test("move a lost lease from failed to completed if its proof is accepted late", () => {
     const machine = withLease();
     machine.apply({ type: "expire-lease", lease_id: "a.1", reason: "missing" });
     expect(countsOf(machine)).toEqual({ leases_granted: 1, leases_failed: 1 });
@@ -191,7 +191,7 @@ describe("a worker's counts", () => {
     expect(countsOf(machine)).toEqual({ leases_granted: 1, leases_completed: 1, leases_failed: 0 });
   });
 
-  test("begin with version 7 of the rules, so that replicas with older code have the same records", () => {
+  test("start in state machine version 7, so that older replicas have identical records", () => {
     const machine = new Machine();
     machine.v = 6;
     machine.register("w");
@@ -208,7 +208,7 @@ describe("a worker's counts", () => {
   });
 });
 
-test("counts that an older version kept in one record are the workers' own", () => {
+test("lease counts that an older version kept in the meta record are migrated to the workers", () => {
   const machine = withLease();
   machine.coordinator.takeChanges();
   const { records } = machine;
@@ -235,7 +235,7 @@ test("names such as __proto__ are valid", () => {
   expect(Object.entries(again.coordinator.counts.tasks_assigned)).toEqual([["__proto__", 1]]);
 });
 
-test("above ten thousand workers only dead ones are deleted", () => {
+test("exceeding 10,000 workers evicts only dead ones", () => {
   const machine = new Machine();
   const name = (at: number) => `w${String(at).padStart(5, "0")}`;
   for (let at = 0; at < WORKERS_MAX; at++) machine.register(name(at), { slots: 1 });
@@ -273,7 +273,7 @@ describe("a worker that is lost while it drains", () => {
   test.each([
     [10, "pending"],
     [9, "failed"],
-  ])("under rules %i, leaves its task %s after ten times", (rules, status) => {
+  ])("in state machine version %i leaves its task %s after ten such losses", (rules, status) => {
     const machine = new Machine();
     machine.v = rules;
     machine.submit({ task_id: "a" });
@@ -281,7 +281,7 @@ describe("a worker that is lost while it drains", () => {
     expect(machine.task("a")).toMatchObject({ status, attempts_spent: 0, losses: 10 });
   });
 
-  test("leaves the task its ten other losses, and no more", () => {
+  test("doesn't count toward the task's limit of ten lost workers", () => {
     const machine = new Machine();
     machine.submit({ task_id: "a" });
     for (let nth = 0; nth < 3; nth++) preempt(machine);

@@ -1,4 +1,4 @@
-/** The slots that an autoscaler is told to provide, and the estimated time to finish. */
+/** Tests the number of slots that an autoscaler is asked to provide, and the estimated time to finish. */
 import { expect, test } from "vitest";
 import type { SubmitTask } from "../../src/state-machine/index.ts";
 import { Machine } from "./machine.ts";
@@ -14,7 +14,7 @@ class Fleet extends Machine {
     return this;
   }
 
-  /** Proves one task in this time, on a worker that then leaves. */
+  /** Sets the usual proving time by completing one task in `ms` on a temporary worker. */
   usually(ms: number): this {
     this.add(1).register("first");
     const [lease_id = ""] = this.grant("first", 1);
@@ -33,7 +33,7 @@ class Fleet extends Machine {
   }
 }
 
-test("until a usual time is known, each due task is one slot", () => {
+test("each due task counts as one slot until the usual proving time is known", () => {
   expect(new Fleet().wanted).toBe(0);
   expect(new Fleet().add(7).workload).toEqual({ wanted_slots: 7 });
 });
@@ -47,7 +47,7 @@ test.each([
   expect(new Fleet().usually(usual_ms).add(tasks).wanted).toBe(wanted);
 });
 
-test("running proofs keep their slots, also in a paused circuit, whose waiting tasks do not count", () => {
+test("a paused circuit counts its running proofs, but not its waiting tasks", () => {
   const fleet = new Fleet().usually(MINUTE).add(100);
   fleet.register("w", { slots: 3 });
   fleet.grant("w", 3);
@@ -65,7 +65,7 @@ test("a delayed task counts from the end of its delay, without a further command
   expect(fleet.wanted).toBe(2);
 });
 
-test("a proof that takes far longer than usual gets the queue a second slot", () => {
+test("a proof that takes far longer than usual adds a second slot for the queue", () => {
   const fleet = new Fleet().usually(MINUTE).add(2);
   fleet.register("w", { slots: 1 });
   fleet.grant("w", 1);
@@ -74,7 +74,7 @@ test("a proof that takes far longer than usual gets the queue a second slot", ()
   expect(fleet.wanted).toBe(2);
 });
 
-test("prefetched leases are not running proofs, so a pool does not ask for another", () => {
+test("prefetched leases don't count as running proofs, so they don't cause a scale-up", () => {
   const fleet = new Fleet().usually(1_000).add(20);
   const worker = { worker_id: "w", boot_id: "boot-1", circuits: ["merkle"], labels: {} };
   fleet.apply({ type: "register-worker", worker: { ...worker, max_concurrent_tasks: 7, prefetch: 6 } });
@@ -82,7 +82,7 @@ test("prefetched leases are not running proofs, so a pool does not ask for anoth
   expect(fleet.wanted).toBe(1);
 });
 
-test("tasks that no online worker can take are one slot together", () => {
+test("tasks that no online worker can take count as one slot in total", () => {
   const fleet = new Fleet().add(50, { requires: { gpu: "h100" } }).add(3);
   expect(fleet.wanted).toBe(4);
   fleet.register("small", { labels: { gpu: "t4" } });
@@ -95,7 +95,7 @@ test("without a worker, tasks that every pool can take count in full", () => {
   expect(new Fleet().add(5, { verified: false }).wanted).toBe(5);
 });
 
-test("tasks that have failed twice are one slot together, and ask for none beside the machines that retry them", () => {
+test("twice-failed tasks count as one slot in total, and add none while workers are retrying them", () => {
   const fleet = new Fleet().add(20, { max_attempts: 10 });
   for (const [worker_id, wanted] of [
     ["a", 20],
@@ -116,7 +116,10 @@ test("tasks that have failed twice are one slot together, and ask for none besid
   expect(fleet.wanted).toBe(running);
 });
 
-/** A bad image has failed 60 tasks of five minutes twice, and its machines are gone. */
+/**
+ * Returns a fleet in which a bad machine image has failed 60 five-minute tasks twice each. Those workers have
+ * been replaced by a repaired one.
+ */
 function afterBadImage(): Fleet {
   const fleet = new Fleet().usually(5 * MINUTE).add(60);
   for (const worker_id of ["a", "b"]) {
@@ -149,7 +152,7 @@ test("after a repair, each proof of a task that has failed twice doubles their s
   expect(fleet.add(40, { requires: { gpu: "h100" } }).wanted).toBe(25);
 });
 
-test("a new failure ends the doubling, unless its worker is known to fail every task", () => {
+test("a new failure resets the slot doubling, unless its worker is known to fail every task", () => {
   const fleet = afterBadImage();
   const failOne = (): void => {
     fleet.fail(fleet.grant("old", 1)[0] ?? "", "old");
@@ -165,13 +168,13 @@ test("a new failure ends the doubling, unless its worker is known to fail every 
   expect(fleet.wanted).toBe(4);
 });
 
-test("the time to finish follows the slots as they become free", () => {
+test("the estimated time to finish accounts for when each slot becomes free", () => {
   const fleet = new Fleet().usually(10 * MINUTE).add(5);
   expect(fleet.workload?.finish_ms).toBeUndefined();
   fleet.register("w", { slots: 2 });
   expect(fleet.workload?.finish_ms).toBe(30 * MINUTE);
   fleet.grant("w", 1);
   fleet.pass(4 * MINUTE);
-  // One slot proves from 0 to 20, and the other from 6 to 26.
+  // The idle slot works through the queue from minute 0 to 20, and the busy one from minute 6 to 26.
   expect(fleet.workload?.finish_ms).toBe(26 * MINUTE);
 });

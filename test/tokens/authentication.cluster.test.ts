@@ -1,4 +1,7 @@
-/** Which roles each route accepts, according to its declaration. */
+/**
+ * Tests authentication on a real cluster, with and without tokens, including that each route accepts only its
+ * declared roles.
+ */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
@@ -12,7 +15,7 @@ const TROIKA_TOKENS = JSON.stringify(
   Object.entries(TOKENS).map(([role, token]) => ({
     name: `${role}-1`,
     role,
-    // In either case.
+    // The hash may be uppercase or lowercase.
     sha256: createHash("sha256")
       .update(token)
       .digest("hex")
@@ -101,7 +104,7 @@ describe("with tokens", () => {
     expect(written.status).toBe(200);
   });
 
-  test("a role that a route does not accept is 403, which names the required roles, and changes nothing", async () => {
+  test("a disallowed role gets a 403 that lists the required roles, and changes nothing", async () => {
     const lastIndex = async () =>
       (await cluster.json("/status", { headers: bearer(TOKENS.operator) })).body.last_log_index;
     const before = await lastIndex();
@@ -142,11 +145,14 @@ describe("with tokens", () => {
     ["operator", "POST", "/api/v1/faults/coordinator-1", { action: "heal" }, 200],
     ["operator", "POST", "/events", event("By", {}), 200],
     ["operator", "POST", "/api/v1/workers/w/pull", { boot_id: "b" }, 404],
-  ] as const)("a %s may or may not %s %s", async (role, method, path, body, expected) => {
-    const init = { method, headers: bearer(TOKENS[role]) };
-    const text = body === undefined ? {} : { body: JSON.stringify(body) };
-    expect((await cluster.json(path, { ...init, ...text })).status).toBe(expected);
-  });
+  ] as const)(
+    "the %s role gets the expected status for %s %s",
+    async (role, method, path, body, expected) => {
+      const init = { method, headers: bearer(TOKENS[role]) };
+      const text = body === undefined ? {} : { body: JSON.stringify(body) };
+      expect((await cluster.json(path, { ...init, ...text })).status).toBe(expected);
+    },
+  );
 
   test("a token is accepted on any host name", async () => {
     const headers = { host: "troika.example.com", ...bearer(TOKENS.operator) };
@@ -170,7 +176,7 @@ describe("with tokens", () => {
     expect(second.body.seq).not.toBe(first.body.seq);
   });
 
-  test("a refused request changes nothing, and no token is logged", async () => {
+  test("a rejected request changes nothing, and tokens are never logged", async () => {
     const before = await cluster.json("/events", { headers: bearer(TOKENS.operator) });
     expect((await cluster.post("/events", event("Refused", {}))).status).toBe(401);
     expect((await cluster.post("/api/v1/faults/coordinator-1", { action: "stop" })).status).toBe(401);
@@ -192,7 +198,7 @@ describe("without tokens", () => {
   afterAll(() => cluster.stop());
 
   test.each(["localhost", "localhost:8080", "127.0.0.1", "127.1.2.3:80", "[::1]:8080", "troika.localhost"])(
-    "a loopback host is open: %s",
+    "requests to the loopback host %s are allowed",
     async (host) => {
       expect((await raw(cluster, "/status", { headers: { host } })).status).toBe(200);
     },
@@ -205,7 +211,7 @@ describe("without tokens", () => {
     "example.com:8080",
     "10.0.0.1",
     "[::2]",
-  ])("any other is 503 not-configured, never open: %s", async (host) => {
+  ])("requests to the non-loopback host %s get 503 not-configured", async (host) => {
     for (const [method, path] of prefixes.flatMap((prefix) =>
       closed.map(([each, route]) => [each, prefix + route] as const),
     )) {
@@ -222,7 +228,7 @@ describe("without tokens", () => {
     }
   });
 
-  test("a header that names another host does not give access", async () => {
+  test("claiming localhost in X-Forwarded-Host or Origin doesn't grant access", async () => {
     const headers = {
       host: "troika.example.com",
       "x-forwarded-host": "localhost",
@@ -239,7 +245,7 @@ describe("without tokens", () => {
     "file://",
   ];
 
-  test("a page of another host can neither write nor read a response", async () => {
+  test("a web page from a non-local origin can't write or read responses", async () => {
     const before = await cluster.json("/status");
     for (const origin of FOREIGN) {
       const event = JSON.stringify({ event: { Critical: { FromAPage: {} } } });
@@ -251,7 +257,7 @@ describe("without tokens", () => {
         ["DELETE", "/api/v1/workers/w", undefined],
         ["POST", "/nowhere", "{}"],
       ] as const) {
-        // As a browser sends it without asking first.
+        // Use text/plain, which a browser sends without a CORS preflight.
         const headers = { origin, "content-type": "text/plain" };
         const reply = await cluster.json(path, { method, headers, ...(body === undefined ? {} : { body }) });
         expect([origin, path, reply.status, reply.body.code]).toEqual([

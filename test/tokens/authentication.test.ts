@@ -1,5 +1,6 @@
 /**
- * Which hosts count as this machine. Access with and without tokens is tested in test/tokens/authentication.cluster.test.ts.
+ * Tests which requests count as local when no tokens are configured.
+ * test/tokens/authentication.cluster.test.ts covers access with and without tokens on a real cluster.
  */
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isLoopback } from "../../src/api/loopback.ts";
@@ -14,7 +15,7 @@ function answeringGroup(): FakeGroup {
 }
 
 describe("a loopback host", () => {
-  it("is recognised only by its complete name", () => {
+  it("is recognized by its full name, not by a substring", () => {
     for (const host of ["localhost", "a.localhost", "127.0.0.1", "127.8.9.1", "[::1]"]) {
       expect([host, isLoopback(host)]).toEqual([host, true]);
     }
@@ -35,7 +36,7 @@ describe("a local cluster without tokens", () => {
   const get = (headers: Record<string, string>, env = {}) =>
     answer(answeringGroup(), "/api/v1/circuits/merkle", { headers }, env);
 
-  it("shows a built-in circuit even if no replica can answer", async () => {
+  it("serves a built-in circuit even if no replica is available", async () => {
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] });
     onTestFinished(() => void vi.useRealTimers());
     const { result } = await timed(answer(fakeGroup(), "/api/v1/circuits/merkle"));
@@ -43,7 +44,7 @@ describe("a local cluster without tokens", () => {
   });
 
   it.each(["forwarded", "x-forwarded-for"])(
-    "refuses requests with %s, which come through a proxy",
+    "rejects requests with the %s header, because they came through a proxy",
     async (name) => {
       const { status, body } = await get({ [name]: "for=203.0.113.7" });
       expect([status, body.code]).toEqual([503, "not-configured"]);
@@ -62,7 +63,7 @@ describe("a local cluster without tokens", () => {
   });
 });
 
-describe("a host of one's own without tokens", () => {
+describe("a self-hosted server without tokens", () => {
   const get = (url: string, HOST_URL = url) =>
     answer(
       answeringGroup(),
@@ -71,14 +72,14 @@ describe("a host of one's own without tokens", () => {
       { HOST_REPLICA: "coordinator-1", HOST_URL, PEERS: `coordinator-1=${url}` },
     );
 
-  it("accepts nothing if others can reach it, because a client may claim any hostname", async () => {
+  it("rejects requests if it is reachable from the network, because a client can claim any hostname", async () => {
     const { status, body } = await get("https://10.0.0.1:9443");
     expect([status, body.code]).toEqual([503, "not-configured"]);
     expect(body.detail).toMatch(/add TROIKA_TOKENS/);
     expect((await get("http://127.0.0.1:9443")).status).toBe(200);
   });
 
-  it("accepts nothing if only one of its two addresses is a loopback address", async () => {
+  it("rejects requests unless both of its addresses are loopback addresses", async () => {
     expect((await get("https://127.0.0.1:9443", "https://10.0.0.1:8443")).status).toBe(503);
     expect((await get("https://10.0.0.1:9443", "https://127.0.0.1:8443")).status).toBe(503);
   });

@@ -1,4 +1,7 @@
-/** `troika token` without `--file`, against a real cluster. A wrapper around `fetch` loses requests and answers. */
+/**
+ * Tests `troika token` without `--file` against a real cluster. A wrapper around `fetch` simulates lost
+ * requests and responses.
+ */
 import {
   chmodSync,
   existsSync,
@@ -65,7 +68,10 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-/** From the first PUT on, a proxy refuses every request. That PUT may have reached the cluster. */
+/**
+ * Simulates a proxy that rejects the first PUT and every later request. If `isDelivered` is true, that PUT
+ * still reaches the cluster.
+ */
 function failAtPut(isDelivered: boolean, onPut = () => {}): void {
   const send = fetch;
   let isCut = false;
@@ -78,7 +84,7 @@ function failAtPut(isDelivered: boolean, onPut = () => {}): void {
   });
 }
 
-test("a token is created, listed, rotated with its limit, and revoked, and the command names the cluster", async () => {
+test("troika token creates, lists, rotates and revokes a token, keeps its circuit limit, and prints the cluster's URL", async () => {
   const { output, errors } = await troika("token", "app", "submitter", "--circuits", "a,b*");
   expect([output, errors]).toEqual([
     expect.stringMatching(/^[\w-]{43}\n$/),
@@ -102,7 +108,7 @@ test("a token is created, listed, rotated with its limit, and revoked, and the c
   expect(cluster.logs.join("\n")).not.toContain(second.token);
 });
 
-test("a full table is reported as a rejection, and leaves no folder", async () => {
+test("a full token table is reported as an error, and leaves no output directory behind", async () => {
   const send = fetch;
   const full = { code: "token-limit", detail: "revoke tokens", retryable: false };
   vi.stubGlobal("fetch", async (url: string, init: RequestInit) =>
@@ -113,7 +119,7 @@ test("a full table is reported as a rejection, and leaves no folder", async () =
 });
 
 test.each([true, false])(
-  "after an unknown outcome (delivered: %s), a repeat keeps the folder's token",
+  "after an unknown outcome (delivered: %s), a rerun reuses the token in the output directory",
   async (isDelivered) => {
     const [name, out] = [`pool-${isDelivered}`, at(`pool-${isDelivered}`)];
     let saved = "";
@@ -133,7 +139,7 @@ test.each([true, false])(
   },
 );
 
-test("an operator who ends their own token and loses the answer still has the new one", async () => {
+test("an operator who rotates their own token and loses the response still has the new one", async () => {
   vi.stubEnv("TROIKA_TOKEN", await token("ann", "operator"));
   const rotate = () => token("ann", "--rotate", "--overlap", "0", "--out", at("ann"));
   failAtPut(true);
@@ -143,7 +149,7 @@ test("an operator who ends their own token and loses the answer still has the ne
   expect(await nameOf(readCredentials(at("ann")).token)).toBe("ann");
 });
 
-test("--move keeps secrets, limits and tasks, and revives no token", async () => {
+test("--move preserves secrets, limits and task ownership, and doesn't revive revoked tokens", async () => {
   const { task_id } = await clientOf(ofFile.ci).tasks.submit("merkle", {
     input: { leaves: ["1", "2"], leaf_index: 0 },
   });
@@ -176,7 +182,7 @@ test("--move keeps secrets, limits and tasks, and revives no token", async () =>
   await expect(token("--move", at("misspelt.json"))).rejects.toThrow("Nothing was moved");
 });
 
-test("a rotation of the variable's last operator says that it needs a quorum from now on", async () => {
+test("rotating the last operator in TROIKA_TOKENS warns that operator access now needs a quorum", async () => {
   const { errors } = await troika("token", "ops", "--rotate");
   expect(errors).toMatch(/Put the new one in TROIKA_TOKEN.*needs a quorum\. No remaining operator token/s);
 });
@@ -188,7 +194,7 @@ test("without a cluster, and on one without tokens, the command points to --file
   await expect(token("a", "operator", "--url", open.url)).rejects.toThrow("has no TROIKA_TOKENS");
 });
 
-test("--out has every host, an installed host's public name, and no host behind a proxy", async () => {
+test("--out lists every host's address and an installed host's public name, but no hosts behind a proxy", async () => {
   const members = [1, 2, 3].map((nth) => ({
     address: `https://10.0.0.${nth}:9443`,
   })) as ClusterView["members"];
@@ -210,7 +216,7 @@ test("--out has every host, an installed host's public name, and no host behind 
   expect(await allAddresses(["https://localhost:8443"], members.slice(0, 1), host)).toEqual([
     "https://queue.example:8443",
   ]);
-  // The first server's host.json does not name the hosts that have joined by invitation.
+  // The first server's host.json doesn't list the hosts that joined by invitation.
   expect(await allAddresses(["https://localhost:8443"], members, host)).toEqual([
     "https://queue.example:8443",
     ...all,

@@ -1,4 +1,7 @@
-/** What the page shows and offers depends on the token. The token itself appears nowhere but in the header of requests. */
+/**
+ * Checks that the dashboard's data and actions depend on the token's role, and that the token is sent only in
+ * the Authorization header.
+ */
 import { createHash } from "node:crypto";
 import type { Request } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
@@ -55,7 +58,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     return seen;
   }
 
-  test("without a token there is a field for it and no data; a wrong one is refused in a sentence", async () => {
+  test("shows only a token prompt at first, and an error for a wrong token", async () => {
     seen = await visit(stage.browser, stage.cluster.url);
     const { page } = seen;
     await page.goto("/dashboard#/tasks");
@@ -65,7 +68,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     await page.getByText("The token was not accepted").waitFor();
   });
 
-  test("a viewer reads everything and is offered no change", async () => {
+  test("a viewer has read-only access and is offered no actions", async () => {
     const { page } = await open("viewer", "#/tasks");
     await page.locator("tbody a").first().click();
     await page.getByText("use a token with the role").first().waitFor();
@@ -121,7 +124,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     expect(await page.getByRole("button", { name: "Stop the leader" }).count()).toBe(0);
   });
 
-  test("every request has the token in its header, and it is kept nowhere else", async () => {
+  test("sends the token in every API request's header, and keeps it out of URLs, localStorage and logs", async () => {
     const token = TOKENS.operator;
     seen = await visit(stage.browser, stage.cluster.url);
     const { page } = seen;
@@ -140,7 +143,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster with
     const urls = sent.map((request) => request.url());
     expect(urls.filter((url) => url.includes(token))).toEqual([]);
     const without = urls.filter((_, nth) => sent[nth]?.headers().authorization !== `Bearer ${token}`);
-    // The scripts of the page are open to everyone.
+    // The dashboard's own scripts are public, so they are fetched without the token.
     expect(without.filter((url) => !url.includes("/dashboard"))).toEqual([]);
     expect(await page.evaluate(() => JSON.stringify(localStorage))).not.toContain(token);
     expect(page.url()).not.toContain(token);

@@ -1,4 +1,4 @@
-/** `troika token`, and what a real cluster makes of its file. */
+/** Tests `troika token --file`, and how a real cluster uses the resulting file. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -28,7 +28,7 @@ const token = async (...args: readonly string[]) =>
   (await troika("token", ...args, "--file", file)).output.trim();
 const secrets = (): Record<string, string> => JSON.parse(readFileSync(file, "utf8"));
 
-/** Gives the file to the cluster, which keeps its data. */
+/** Restarts the cluster with the file's secrets, keeping its data. Returns the cluster's URL. */
 async function upload(): Promise<string> {
   await cluster?.stop();
   cluster = await startCluster({ directory, variables: { REPLICAS: "1", BENCH: "on", ...secrets() } });
@@ -36,7 +36,7 @@ async function upload(): Promise<string> {
   return cluster.url;
 }
 
-test("a lease survives the rotation of the 70th token, and an old token ends with its overlap", async () => {
+test("a lease survives the rotation of the 70th token, and an old token expires when its overlap ends", async () => {
   const operator = await token("ops", "operator");
   let old = "";
   for (let nth = 2; nth <= 70; nth++) old = await token(`prover-${nth}`, "prover");
@@ -76,7 +76,7 @@ test("a lease survives the rotation of the 70th token, and an old token ends wit
   expect(await failure()).toContain("set TROIKA_TOKEN");
 });
 
-test("a second rotation does not prolong the first token, and one without overlap ends all", async () => {
+test("a second rotation doesn't extend the first secret, and a rotation without overlap removes all old ones", async () => {
   await token("ci", "submitter");
   await token("ci", "--rotate", "--overlap", "1h");
   const [first] = readTokens(file);
@@ -126,7 +126,7 @@ test("--circuits limits a token, a rotation keeps the limit, and '*' lifts it", 
   ]);
 });
 
-test("a rotation says that the old token works until the cluster has the file", async () => {
+test("a rotation warns that the old token works until the cluster receives the file", async () => {
   await token("ci", "submitter");
   for (const more of [["0"], ["0", "--json"], ["1h"]]) {
     const { errors } = await troika("token", "ci", "--file", file, "--rotate", "--overlap", ...more);

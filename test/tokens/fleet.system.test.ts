@@ -1,4 +1,7 @@
-/** One pool process with a token of the cluster. Each proof ends during an incident, and none is made twice. */
+/**
+ * Runs one pool process with a token that is stored in the cluster. Each proof finishes during an incident,
+ * and must be delivered without being recomputed.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -33,7 +36,12 @@ test("a pool keeps its proofs through a rotation, a revocation, an outage and a 
   const fleet = await startFleet({ url: front.url, token: "ops" }, context);
   const machine = (await fleet.machine(PROVE_SLOWLY, { env: { TROIKA_TOKEN_FILE } })).start();
 
-  /** @param incident begins while the pool proves, and returns its remedy, which follows a failed delivery */
+  /**
+   * Proves one task during an incident, and returns what the pool logged about its failed delivery.
+   *
+   * @param incident Called while the pool is proving. It returns the fix, which runs after the delivery has
+   *   failed.
+   */
   async function proveDuring(incident: () => Promise<() => unknown>): Promise<string> {
     machine.reset();
     const task_id = await fleet.submit();
@@ -62,7 +70,7 @@ test("a pool keeps its proofs through a rotation, a revocation, an outage and a 
     const set = (action: "stop" | "start") =>
       Promise.all(["coordinator-1", "coordinator-2"].map((name) => operator.fault(name, action)));
     await set("stop");
-    // The new router has no confirmed copy of the tokens.
+    // Restart, so that the router has no confirmed token cache.
     await cluster.restart();
     front.target = cluster.url;
     return () => set("start");

@@ -1,4 +1,7 @@
-/** The tokens that hosts keep in their own `variables.json`, and hosts that are no longer members. Each test is an incident on real hosts. */
+/**
+ * Tests the tokens in each host's own `variables.json`, and hosts that are no longer cluster members. Each
+ * test plays out an incident on real hosts.
+ */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
@@ -19,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(worker.directory, { recursive: true }));
 
-/** Gives these hosts an operator with this secret, and waits until they accept it. */
+/** Adds an operator token to each host's `variables.json`, and waits until the host accepts it. */
 async function addToken(operator: Operator, hosts: readonly string[], name: string, secret: string) {
   for (const host of hosts) {
     const file = operator.path(host, "variables.json");
@@ -66,7 +69,7 @@ async function installedServer(context: TestContext) {
   return { operator, hosts, join };
 }
 
-test("a host that was replaced while it was off does not act for the cluster", async (context) => {
+test("a host that was replaced while powered off can't act on behalf of the cluster", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   await addToken(operator, [ONE], "admin", "old");
@@ -74,7 +77,8 @@ test("a host that was replaced while it was off does not act for the cluster", a
   await operator.grow([TWO, THREE], [ONE]);
   const later = await operator.submit(TWO);
 
-  // A replica that is isolated by a fault hears of no removal, so only the router's own check is left.
+  // Isolate the old replica so that it can't learn of its removal. Only the router's own check can then
+  // reject requests.
   await operator.stop(...ALL);
   await operator.boot(old, { FAULTS: "on" });
   expect(await statusAt(old.url, "old", `/replicas/${ONE}${STALE_EXPORT}`)).toBe(200);
@@ -102,7 +106,7 @@ test("a host that was replaced while it was off does not act for the cluster", a
   ).rejects.toThrow(`fails at ${old.url}`);
 });
 
-test("a host serves nobody before it has joined, or after its removal as a learner", async (context) => {
+test("a host serves no requests before it joins, or after it is removed as a learner", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, [ONE]);
   await operator.init([TWO]);
@@ -210,7 +214,7 @@ test("a shared token that was rotated in one host's file is revoked on all hosts
   for (const secret of ["leaked", "another"]) await expectRejected(operator, ALL, secret);
 });
 
-test("the first server's admin works on every host that joins, until it is rotated", async (context) => {
+test("the first server's admin token works on every host that joins, until it is rotated", async (context) => {
   const { expect } = context;
   const { operator, hosts, join } = await installedServer(context);
   for (const name of [TWO, THREE]) await join(ONE, name);
@@ -238,7 +242,7 @@ test("the first server's admin works on every host that joins, until it is rotat
   expect(await sudo(hosts.machine(THREE), "cluster", "remove", ONE)).toContain("token admin --rotate");
 }, 240_000);
 
-test("the advice of token --move leaves root its token on every host", async (context) => {
+test("following the advice of token --move keeps root's token working on every host", async (context) => {
   const { expect } = context;
   const { operator, hosts, join } = await installedServer(context);
   await addToken(operator, [ONE], "ci", "secret");
@@ -265,7 +269,7 @@ test("the advice of token --move leaves root its token on every host", async (co
   await expect.poll(() => sudo(second, "cluster").catch(String)).toContain("run `sudo troika hosts install`");
 }, 240_000);
 
-test("after a restore, the check fails while a host of the old cluster is serving", async (context) => {
+test("after a restore, cluster --check fails while a host of the old cluster is still serving", async (context) => {
   const { expect } = context;
   const { operator, hosts, join } = await installedServer(context);
   for (const name of [TWO, THREE]) await join(ONE, name);
@@ -274,7 +278,8 @@ test("after a restore, the check fails while a host of the old cluster is servin
   const old = await operator.retire(TWO);
   for (const name of ALL) await hosts.lose(name);
   cpSync(saved.disk, machine.disk, { recursive: true });
-  // Every loopback address is also the new machine's, so it would keep the old ones as public names.
+  // Set the public name explicitly. Every loopback address also belongs to the new machine, so it would
+  // otherwise keep the old hosts' addresses as public names.
   const output = await printedBy(() =>
     hosts.install(machine, { restore: machine.disk, publicName: ["localhost"] }),
   );

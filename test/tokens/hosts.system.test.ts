@@ -1,4 +1,4 @@
-/** `troika token` on three real hosts, to which no file is copied. */
+/** Tests `troika token` on three real hosts, without copying any token file between them. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";

@@ -1,4 +1,7 @@
-/** A new team on Cloudflare: the real bundle is deployed once, and no change of tokens touches the deployment afterwards. */
+/**
+ * Simulates a new team on Cloudflare. The real bundle is deployed once, and no later token change may require
+ * another deployment.
+ */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";

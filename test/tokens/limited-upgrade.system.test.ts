@@ -1,11 +1,14 @@
-/** A limited token during a deployment. The replicas of the last release do not know its limit. */
+/**
+ * Tests a circuit-limited token during a rolling upgrade from a release whose replicas can't enforce the
+ * limit.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { REPLICAS } from "../support/group.ts";
 import { entryOf } from "../support/tokens.ts";
 import { startOlder } from "../upgrade/older-replicas.ts";
 
-test("a limited token gets nothing from a released replica, and works once all are upgraded", async () => {
+test("a circuit-limited token is rejected while replicas run the old release, and works once all are upgraded", async () => {
   const TROIKA_TOKENS = JSON.stringify([entryOf("root", "operator"), entryOf("ann", "submitter", ["noop"])]);
   const workerd = await startOlder("5eeb8dfa", { TROIKA_TOKENS });
   onTestFinished(() => workerd.close());

@@ -1,6 +1,7 @@
 /**
- * What limited tokens, backups and other provers' tokens get from a real cluster. `ann` and `gpu` each have a second, limited token
- * under the same name, as after a rotation, so ownership alone would give away everything.
+ * Tests what circuit-limited tokens, backup tokens and other provers' tokens can access on a real cluster.
+ * `ann` and `gpu` each have a second, limited token under the same name, as after a rotation, so an ownership
+ * check alone wouldn't hide anything from them.
  */
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -48,7 +49,7 @@ const refusal = (call: Promise<unknown>) =>
 const submit = async (token: string, circuit: string, more: object = {}) =>
   (await as(token).tasks.submit(circuit, { input: { n: randomUUID() }, ...more })).task_id;
 
-/** Two new circuits: the limited tokens have only the first. */
+/** Registers two new circuits. The limited tokens may use only the first. */
 async function circuitsFor(name: string): Promise<readonly [string, string]> {
   const names = [`open-${name}`, `secret-${name}`] as const;
   for (const circuit of names) await as("root").circuits.put(circuit, { system: "external" });
@@ -75,7 +76,7 @@ async function prove(circuit: string) {
   return result;
 }
 
-test("no answer to a limited token names a task, file, worker or event of another circuit", async () => {
+test("responses to a limited token never mention another circuit's tasks, files, workers or events", async () => {
   const [open, secret] = await circuitsFor("reads");
   await circuitsFor("reads-too");
   const input = await upload("ann", "secret input");
@@ -132,7 +133,7 @@ test("no answer to a limited token names a task, file, worker or event of anothe
   }
 });
 
-test("a stream of events has only the token's circuits", async () => {
+test("an event stream includes only the token's circuits", async () => {
   const [open, secret] = await circuitsFor("stream");
   const headers = { ...bearer("eye"), accept: "text/event-stream" };
   const { body } = await cluster.fetch("/events?include=system&after=latest", { headers });
@@ -148,7 +149,7 @@ test("a stream of events has only the token's circuits", async () => {
   expect(text).not.toMatch(/secret/i);
 });
 
-test("a limited submitter cannot submit to, change or build on another circuit", async () => {
+test("a limited submitter can't submit, change or depend on another circuit's tasks", async () => {
   const [open, secret] = await circuitsFor("writes");
   const input = await upload("ann", "another input");
   const items = [{ circuit: secret, input: { n: 1 }, files: { input }, tags: ["writes"] }];
@@ -171,7 +172,7 @@ test("a limited submitter cannot submit to, change or build on another circuit",
   await as("ann").tasks.cancel(parent);
   await expect(tasks.retry(child)).rejects.toThrow("this token excludes its circuit");
 
-  // The hash of a file is not enough, but a token that has the bytes can use them.
+  // Knowing a file's hash doesn't grant access to it, but a token that uploads the same bytes can use them.
   const { sha256, bytes } = input;
   const announced = await cluster.post("/api/v1/files", { sha256, bytes }, bearer("ann-limited"));
   expect(announced.body).toMatchObject({ complete: false, missing: [0] });
@@ -181,7 +182,7 @@ test("a limited submitter cannot submit to, change or build on another circuit",
   expect((await upload("ann-limited", "another input")).file_id).toBe(copy.file_id);
 });
 
-test("a pipeline, a warning and a failing worker show nothing of a step of another circuit", async () => {
+test("pipelines, warnings and worker errors reveal nothing about a step in another circuit", async () => {
   const [open, secret] = await circuitsFor("steps");
   const deadline = new Date(Date.now() + 3_600_000).toISOString();
   const parent = await submit("ann", secret, { deadline });
@@ -261,7 +262,7 @@ test("a worker whose token becomes limited registers again, gets no more of the 
   expect(await refusal(pull("gpu-limited", "rotation"))).toBe("worker-unknown");
   expect(await refusal(hashOfStored(limited, input.file_id))).toBe("file-not-found");
   expect((await register("gpu-limited", "rotation", [open, secret])).leases).toEqual([]);
-  // A pull for more than the free slots repeats the leases that no heartbeat has listed.
+  // A pull for more than the free slots would normally resend the leases that no heartbeat has listed.
   expect(await limited.workers.pull("rotation", { boot_id: "b", max: 9, wait: 0 })).toEqual([]);
   const leases = [{ lease_id, progress: 0.5 }];
   const beat = await limited.workers.heartbeat("rotation", { boot_id: "b", leases });
@@ -300,7 +301,7 @@ test("another prover's token that knows the boot_id can deliver a result, but ge
   expect((await as("gpu").workers.complete(lease_id, completion)).leases).toHaveLength(1);
 });
 
-/** Returns the pool's log. */
+/** Runs a pool with the token until the test finishes, and returns its mock log function. */
 async function startPool(token: string, variables: Readonly<Record<string, string>>) {
   const folder = mkdtempSync(join(tmpdir(), "troika-limited-"));
   const env = { CONCURRENCY: "1", ARTIFACTS_DIR: folder, SPOOL_DIR: join(folder, "spool"), ...variables };
@@ -315,7 +316,7 @@ async function startPool(token: string, variables: Readonly<Record<string, strin
   return log;
 }
 
-test("a pool names the circuits that its token excludes, and proves what a limited submitter sends", async () => {
+test("a pool logs the circuits that its token excludes, and proves a limited submitter's task", async () => {
   const log = await startPool("gpu-limited", { WORKER_ID: "pool", CIRCUITS: "secret-a,preimage,open-typo" });
   await expect
     .poll(() => log.mock.calls, { timeout: 20_000 })
@@ -353,7 +354,7 @@ test("a pool does not warn of built-in circuits that its token excludes", async 
   expect(log.mock.calls.filter(([, , level]) => level === "warn")).toEqual([]);
 });
 
-test("a backup reads the export and every file, and only it and operators see a task's owner", async () => {
+test("a backup token can read the export and every file, and only it and operators see a task's owner", async () => {
   const [open] = await circuitsFor("backup");
   const input = await upload("ann", "backed up");
   const task_id = await submit("ann", open, { files: { input } });
@@ -373,7 +374,7 @@ test("a backup reads the export and every file, and only it and operators see a 
   expect((await troika("tasks", task_id)).output).toMatch(/^owner +ann$/m);
 });
 
-test("each change by a person has one log line with the token's name, and routine requests have none", async () => {
+test("each administrative action logs one audit line with the token's name, and routine requests log none", async () => {
   const from = cluster.logs.length;
   const [open] = await circuitsFor("log");
   const task_id = await submit("ann", open, { tags: ["log"] });

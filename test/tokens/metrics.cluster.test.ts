@@ -13,7 +13,7 @@ const TOKENS = [
   tokenEntry("tenant-gpu", "prover", "tenant-gpu"),
 ];
 
-test("a viewer without a limit reads the metrics of separate tenants, without the names of their tokens", async (context) => {
+test("an unrestricted viewer can read the metrics of separate tenants, but not their token names", async (context) => {
   const variables = { REPLICAS: "1", TENANTS: "separate", TROIKA_TOKENS: JSON.stringify(TOKENS) };
   const cluster = await startCluster({ variables });
   context.onTestFinished(() => cluster.stop());

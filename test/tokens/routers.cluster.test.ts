@@ -1,4 +1,7 @@
-/** Who gets in, with real routers and replicas in virtual time. It does not prove what workerd does with streams and sockets. */
+/**
+ * Tests which tokens are accepted, using real routers and replicas in virtual time. It doesn't cover how
+ * workerd handles streams and sockets.
+ */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { ServerSocket } from "../failover/sockets.ts";
 import { NAMES } from "../replica/harness.ts";
@@ -33,7 +36,7 @@ async function revoke(name: string, host: string = ONE): Promise<Record<string, 
 
 const wakes = () => site.group.logs.filter((line) => line.includes("raft: woken")).length;
 
-test("a new token works at once at every address, also where it was just refused", async () => {
+test("a new token works immediately on every host, even one that just rejected it", async () => {
   for (const host of NAMES) expect(await write(host, "ann")).toBe(401);
   await create("ann");
   for (const host of NAMES) expect(await write(host, "ann")).toBe(200);
@@ -68,7 +71,7 @@ test("a token that was revoked while a host was off stays revoked when that host
   for (const name of ["ann", "moved", "alone"]) expect(await write(THREE, name)).toBe(401);
 });
 
-test("a limited token of the variable keeps its limit when it is moved, and ends when it is revoked", async () => {
+test("a limited token keeps its limit when moved from TROIKA_TOKENS into the cluster, and can then be revoked", async () => {
   const { sha256, circuits } = VARIABLE[3] ?? {};
   await create("limited", "submitter", { sha256, circuits, moved: true });
   expect(await statusOf(TWO, "limited", "GET /api/v1/circuits/merkle")).toBe(200);
@@ -81,12 +84,13 @@ test("a router that loses its quorum does not reject the retry of a committed ro
   const rotate = (host: string, secret: string) =>
     statusOf(host, "root", "PUT /api/v1/tokens/alone", { sha256: hashOf(secret), overlap_ms: 60_000 });
   expect(await write(ONE, "root")).toBe(200);
-  // The replicas have no variable, so this router finds the old secret on no other host.
+  // The replicas in this test have no TROIKA_TOKENS, so a self-hosted router won't find the old secret on any
+  // other host.
   site.isSelfHosted = true;
   expect(await rotate(THREE, "rejected")).toBe(409);
   expect(await rotate(ONE, "new")).toBe(200);
 
-  // The question about the members follows those about the variables.
+  // Cut the router off at its membership query, which comes after it has fetched the other hosts' tokens.
   site.calls.length = 0;
   site.blocks = () => site.calls.some(({ text }) => text.includes('"what":"cluster"'));
   expect(await rotate(THREE, "new")).toBe(503);
@@ -95,7 +99,7 @@ test("a router that loses its quorum does not reject the retry of a committed ro
   expect(await write(THREE, "new")).toBe(200);
 });
 
-test("a host without a majority refuses a token of the variable that its own replica knows as revoked", async () => {
+test("a host without a quorum rejects a TROIKA_TOKENS entry that its own replica knows is revoked", async () => {
   await revoke("alone");
   await pass(10_000);
   site.isolate(THREE);
@@ -103,7 +107,7 @@ test("a host without a majority refuses a token of the variable that its own rep
   expect(await statusOf(THREE, "alone", STALE)).toBe(401);
 });
 
-test("a replica that is slow to start does not let a revoked token of the variable read", async () => {
+test("a revoked TROIKA_TOKENS entry can't read while the host's replica is slow to start", async () => {
   await revoke("alone");
   await pass(10_000);
   site.isolate(THREE);
@@ -115,7 +119,7 @@ test("a replica that is slow to start does not let a revoked token of the variab
   );
 });
 
-test("an outage gives 503 and no 401, and stale reads go on for an hour", async () => {
+test("an outage returns 503 instead of 401, and stale reads keep working for an hour", async () => {
   await create("ann");
   expect(await write(THREE, "ann")).toBe(200);
   site.isolate(THREE);
@@ -134,7 +138,7 @@ test("an outage gives 503 and no 401, and stale reads go on for an hour", async 
   expect(await statusOf(THREE, "root", "GET /api/v1/cluster/export?consistency=stale")).toBe(200);
 });
 
-test("replicas that restart before they know of a revocation's commit do not confirm the old table", async () => {
+test("replicas that restart before learning that a revocation committed don't confirm the old token table", async () => {
   await create("ann");
   await pass(2_000);
   const { leader, followers } = site.group;
@@ -150,7 +154,7 @@ test("replicas that restart before they know of a revocation's commit do not con
   expect(await statusOf(misses, "ann", STALE)).toBe(401);
 });
 
-test("a router that reaches only the leader admits valid tokens, and no revoked one", async () => {
+test("a router that can reach only the leader accepts valid tokens and rejects revoked ones", async () => {
   await create("ann");
   site.blocks = (_, replica) => replica !== site.group.leader;
   expect(await write(THREE, "ann")).toBe(200);
@@ -159,7 +163,7 @@ test("a router that reaches only the leader admits valid tokens, and no revoked 
   expect(await write(THREE, "ann")).toBe(401);
 });
 
-test("a revoked token of the variable cannot write in the seconds after an outage", async () => {
+test("a revoked TROIKA_TOKENS entry can't write right after an outage", async () => {
   await create("ann");
   site.isolate(THREE);
   await revoke("alone");
@@ -168,7 +172,7 @@ test("a revoked token of the variable cannot write in the seconds after an outag
   expect(await write(THREE, "alone")).toBe(401);
 });
 
-test("a busy router makes no call for its tokens", async () => {
+test("a busy router makes no extra calls to refresh its token cache", async () => {
   await create("ann");
   await write(TWO, "ann");
   for (const request of [["POST /events", EVENT], ["GET /api/v1/tasks"]] as const) {
@@ -181,7 +185,7 @@ test("a busy router makes no call for its tokens", async () => {
   }
 });
 
-test("a scrape of an idle cluster costs no further call, and wakes nothing", async () => {
+test("authenticating a scrape of an idle cluster takes no extra calls and doesn't wake it", async () => {
   await create("prometheus", "viewer");
   await statusOf(TWO, "prometheus", "GET /metrics");
   await pass(20_000);
@@ -196,7 +200,7 @@ test("a scrape of an idle cluster costs no further call, and wakes nothing", asy
   expect([counts, wakes()]).toEqual([[3, 3, 3, 3], before]);
 });
 
-test("unknown tokens wake no idle group, and ask once a second however many they are", async () => {
+test("unknown tokens don't wake an idle cluster, and trigger at most one refresh per second", async () => {
   await create("ann");
   await write(TWO, "ann");
   await pass(60_000);
@@ -219,7 +223,7 @@ test("unknown tokens wake no idle group, and ask once a second however many they
 test.each([
   ["revoked", () => revoke("ann")],
   ["rotated", () => create("ann", "submitter", { overlap_ms: 1_000 }, "next")],
-] as const)("the stream of a %s token ends in time", async (_, end) => {
+] as const)("a %s token's event stream closes within 40 s", async (_, end) => {
   await create("ann");
   const { time } = site.group;
   const response = await time.outcome(
@@ -236,7 +240,7 @@ test.each([
 });
 
 test.each(["ann", "alone"])(
-  "a live stream of %s ends in time at a router that can make no new calls",
+  "the live stream of the revoked token %s closes in time, even if its router can't make new calls",
   async (name) => {
     await create("ann");
     const { time } = site.group;
@@ -252,7 +256,7 @@ test.each(["ann", "alone"])(
   },
 );
 
-test("a stale stream notices a revocation although calls of an earlier outage are still open", async () => {
+test("a stale stream detects a revocation even while calls from an earlier outage are still pending", async () => {
   await create("ann");
   const { time } = site.group;
   const headers = { accept: "text/event-stream" };
@@ -278,7 +282,7 @@ test.each([2_200, 3_400])(
   },
 );
 
-test("concurrent requests share one download of the table", async () => {
+test("concurrent requests share one download of the token table", async () => {
   await create("ann");
   site.blocks = (_, replica) => replica !== site.group.leader;
   await write(TWO, "ann");
@@ -292,7 +296,7 @@ test("concurrent requests share one download of the table", async () => {
   expect(site.calls.filter(({ text }) => text.includes('"what":"tokens"'))).toHaveLength(1);
 });
 
-test("the socket of a token of the variable gives no hint after the token has expired", async () => {
+test("a hint socket closes after its TROIKA_TOKENS entry expires", async () => {
   const { time } = site.group;
   site.variable = [
     ...VARIABLE,
@@ -308,7 +312,7 @@ test("the socket of a token of the variable gives no hint after the token has ex
   expect((opened as unknown as { webSocket: ServerSocket }).webSocket.readyState).toBe(3);
 });
 
-test("a restore that revokes its own operator has brought the other operators back first", async () => {
+test("an import restores the other operators before revoking the one that is running it", async () => {
   await create("boss", "operator");
   expect(await statusOf(ONE, "boss", "DELETE /api/v1/tokens/root")).toBe(200);
   expect(
@@ -324,7 +328,7 @@ test("a restore that revokes its own operator has brought the other operators ba
   });
 });
 
-test("a wait that began in time gives a revoked token nothing", async () => {
+test("a long poll returns 401 even if it started before the router learned of the token's revocation", async () => {
   await create("ann");
   await write(TWO, "ann");
   const { time } = site.group;
@@ -372,7 +376,7 @@ test("the leader closes the socket of a token that is revoked or expires, and op
   expect(stillOpen()).toEqual(["kept"]);
 });
 
-test("a revoked operator creates no successor at a router that has not heard of it", async () => {
+test("a revoked operator can't create a token through a router whose token cache is stale", async () => {
   await create("ann", "operator");
   expect(await write(TWO, "ann")).toBe(200);
   expect(await write(THREE, "ann")).toBe(200);
@@ -382,7 +386,7 @@ test("a revoked operator creates no successor at a router that has not heard of 
   expect(await write(ONE, "heir")).toBe(401);
 });
 
-test("a revoked operator imports no successor", async () => {
+test("an operator that is revoked during an import can't import a new token", async () => {
   await create("heir", "operator");
   const { text } = (await site.ask(ONE, "root", "GET /api/v1/cluster/export")).body;
   await site.foundAnew();
@@ -398,7 +402,8 @@ test("a revoked operator imports no successor", async () => {
     body,
     duplex: "half",
   } as RequestInit);
-  // The router has made sure of the rules with an earlier token, so no write of this request tells it of the revocation.
+  // Send filler tokens first, so that the router checks the state machine version now. Otherwise, the write
+  // for that check would tell it about the revocation.
   const filler = rest[0]?.replace(hashOf("heir"), hashOf("filler"));
   send([first, ...Array.from({ length: 256 }, () => filler)].join("\n"));
   await pass(1_000);
@@ -409,7 +414,7 @@ test("a revoked operator imports no successor", async () => {
   expect(await write(ONE, "heir")).toBe(401);
 });
 
-test("a router that outlives its cluster takes the tokens of the new one", async () => {
+test("a running router switches to the new cluster's tokens after the cluster is recreated", async () => {
   await create("ann");
   await create("ben");
   expect(await write(TWO, "ann")).toBe(200);
@@ -419,7 +424,7 @@ test("a router that outlives its cluster takes the tokens of the new one", async
   expect(await write(TWO, "ann")).toBe(401);
 });
 
-test("bad requests are refused with their reason, and change nothing", async () => {
+test("invalid token requests are rejected with a reason, and change nothing", async () => {
   const sha256 = hashOf("x");
   for (const [name, body, reason] of [
     ["a%20b", { sha256, role: "viewer" }, "letters"],

@@ -1,9 +1,11 @@
 /**
- * Seeded histories in which tokens are created, rotated and revoked among partitions, crashes, failovers and restores, while clients use
- * every secret at every host. `FROM` and `TO` choose the seeds. The checks are the manual's promises:
+ * Runs seeded simulations in which tokens are created, rotated and revoked during partitions, crashes,
+ * failovers and restores, while clients use every secret on every host. `FROM` and `TO` select the seeds. We
+ * check the manual's guarantees:
  *
- * - A secret that is valid throughout a request does not get 401.
- * - A secret that has ended 40 s before an answer gets no success, with the two exceptions for hosts without a majority.
+ * - A secret that is valid throughout a request never gets 401.
+ * - A secret stops working within 40 s of being revoked or expiring. The exception is a stale read on a host
+ *   without a quorum, if the secret is only in TROIKA_TOKENS or the router started while it was still valid.
  */
 import { afterEach, expect, test } from "vitest";
 import { NAMES } from "../replica/harness.ts";
@@ -15,7 +17,10 @@ const STEPS = 25;
 const { FROM = "1", TO = "3" } = process.env;
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** What a client may assume. Between the two instants of each pair, a change was under way. */
+/**
+ * What a client may assume about a secret. It must work from `valid_from` to `valid_until`, and has certainly
+ * been revoked or expired by `ended_by`. Between the last two, the change may or may not have taken effect.
+ */
 interface Secret {
   readonly name: string;
   readonly is_stored: boolean;
@@ -49,7 +54,7 @@ async function simulate(seed: number): Promise<{ broken: string[]; seen: Map<str
   ]);
   const broken: string[] = [];
   const seen = new Map<string, number>();
-  /** When each host last lacked a majority, and when its router has started. */
+  /** When each host was last without a quorum, and when its router started. */
   const cutAt = new Map<string, number>();
   const startedAt = new Map<string, number>();
   const open = new Set<Promise<void>>();
@@ -82,7 +87,9 @@ async function simulate(seed: number): Promise<{ broken: string[]; seen: Map<str
     noteCuts();
   }
 
-  /** Repeats an operator's request until it has a definite answer, and mends the network if that takes long. */
+  /**
+   * Retries an operator's request until it gets a definite response, healing the network on every fourth try.
+   */
   async function operate(request: string, body?: unknown): Promise<Record<string, unknown>> {
     for (let tries = 1; tries < 20; tries++) {
       noteCuts();
@@ -128,7 +135,10 @@ async function simulate(seed: number): Promise<{ broken: string[]; seen: Map<str
     startedAt.set(host, time.now);
   }
 
-  /** As with `hosts install --restore`, clients are admitted only after the import. */
+  /**
+   * Restores the backup into a new cluster. As with `hosts install --restore`, clients are admitted only
+   * after the import.
+   */
   async function restore({ text, secrets: saved }: NonNullable<typeof backup>): Promise<void> {
     await time.outcome(Promise.all(open), 60_000);
     await site.foundAnew();
@@ -182,8 +192,11 @@ async function simulate(seed: number): Promise<{ broken: string[]; seen: Map<str
 
 const seeds = Array.from({ length: Number(TO) - Number(FROM) + 1 }, (_, at) => Number(FROM) + at);
 
-test.each(seeds)("tokens end in time, and no valid one gets 401, with seed %i", async (seed) => {
-  const { broken, seen } = await simulate(seed);
-  expect(broken).toEqual([]);
-  expect(seen.get("valid 200"), JSON.stringify([...seen])).toBeGreaterThan(0);
-});
+test.each(seeds)(
+  "revoked tokens stop working in time, and valid ones never get 401, with seed %i",
+  async (seed) => {
+    const { broken, seen } = await simulate(seed);
+    expect(broken).toEqual([]);
+    expect(seen.get("valid 200"), JSON.stringify([...seen])).toBeGreaterThan(0);
+  },
+);

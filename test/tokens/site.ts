@@ -8,7 +8,7 @@ import { entryOf } from "../support/tokens.ts";
 type Transport = ReturnType<RouterOptions["transport"]>;
 
 export const hashOf = (secret: string): string => createHash("sha256").update(secret).digest("hex");
-/** The secret of each is its name. */
+/** The default entries of TROIKA_TOKENS. Each token's secret is the same as its name. */
 export const VARIABLE = [
   entryOf("root", "operator"),
   entryOf("alone", "submitter"),
@@ -26,14 +26,14 @@ export interface Answer {
 
 export class Site {
   readonly group: Group;
-  /** The calls of the routers to replicas. */
+  /** Every call that a router has made to a replica. */
   readonly calls: { readonly to: string; readonly path: string; readonly text: string }[] = [];
-  /** Whether the router of a host cannot call a replica, although the hosts' replicas reach each other. */
+  /** Return true to block a router's calls to a replica, without affecting the links between replicas. */
   blocks: (router: string, replica: string) => boolean = () => false;
-  /** From a router to a replica, and back again as long. */
+  /** The one-way latency between a router and a replica. */
   latency_ms = 1;
   variable: readonly object[] = VARIABLE;
-  /** Whether the routers that start from now on ask the other hosts for their variables. */
+  /** Whether newly started routers act as self-hosted, and so query the other hosts' TROIKA_TOKENS. */
   isSelfHosted = false;
   readonly #isolated = new Set<string>();
   readonly #off = new Set<string>();
@@ -60,7 +60,9 @@ export class Site {
     this.#isolated.add(name);
   }
 
-  /** The replica loses its memory and what it has not flushed, and the router its copy of the tokens. */
+  /**
+   * Crashes a host. Its replica loses its memory and unflushed writes, and its router loses its token cache.
+   */
   crash(name: string): void {
     const instance = this.group.platform.instance(name);
     instance.destroy();
@@ -86,7 +88,7 @@ export class Site {
     this.#isolated.clear();
   }
 
-  /** All replicas lose their storage, and found a new cluster. The routers go on. */
+  /** Wipes every replica's storage, so that they bootstrap a new cluster. The routers keep running. */
   async foundAnew(): Promise<void> {
     this.heal();
     for (const name of NAMES) this.group.platform.wipe(name);
@@ -97,7 +99,7 @@ export class Site {
   }
 
   fetch(host: string, secret: string, path: string, init: RequestInit = {}): Promise<Response> {
-    // The routers of one process share what they know by the cluster's id, so each gets an id of its own.
+    // Routers in one process share their caches by cluster ID, so give each a unique ID to isolate them.
     const env = this.#routers.get(host) ?? {
       PROFILE: "cloudflare",
       CLUSTER_ID: `router-${++routers}`,
@@ -114,7 +116,11 @@ export class Site {
     });
   }
 
-  /** @param request method and path */
+  /**
+   * Sends a request to the host's router, and parses the response.
+   *
+   * @param request The method and path, such as "GET /status".
+   */
   async send(host: string, secret: string, request: string, body?: unknown): Promise<Answer> {
     const [method = "", path = ""] = request.split(" ");
     const sent = body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) };
@@ -129,7 +135,7 @@ export class Site {
     };
   }
 
-  /** Lets time pass until the request is answered. */
+  /** Like `send`, but advances virtual time until the response arrives. */
   ask(...request: Parameters<Site["send"]>): Promise<Answer> {
     return this.group.time.outcome(this.send(...request), 60_000);
   }

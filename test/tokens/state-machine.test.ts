@@ -1,4 +1,4 @@
-/** The table of tokens in the state machine. `test/tokens` has the routers that use it. */
+/** Tests the state machine's token table. The other files in `test/tokens` cover the routers that use it. */
 import { createHash } from "node:crypto";
 import { beforeEach, expect, test } from "vitest";
 import { exportLine } from "../../src/api/exports.ts";
@@ -37,7 +37,7 @@ const importInto = (into: Machine, more = {}) =>
     (item, at) => into.apply({ type: "import-line", export_id: "e", line: at + 1, item, ...more }).outcome,
   );
 
-test("a repeated creation changes nothing, and a name or a secret is not given twice", () => {
+test("creating a token is idempotent, and conflicting names or secrets are rejected", () => {
   const created = put("gpu", "a", { role: "prover", circuits: ["x*"] });
   const { index } = machine.coordinator.tokens;
   expect(put("gpu", "a", { role: "prover", circuits: ["x*"] })).toEqual(created);
@@ -58,7 +58,7 @@ test("a repeated creation changes nothing, and a name or a secret is not given t
   expect(machine.coordinator.tokens.index).toBe(index);
 });
 
-test("a rotation keeps the rights, and never prolongs an older secret", () => {
+test("a rotation keeps the token's permissions, and never extends an older secret's expiry", () => {
   put("gpu", "a", { role: "prover", circuits: ["x*"] });
   const rotated = {
     type: "token-put",
@@ -76,7 +76,7 @@ test("a rotation keeps the rights, and never prolongs an older secret", () => {
   expect(["a", "b", "c", "d"].map((secret) => record(secret)?.ended)).toEqual([true, true, true, undefined]);
 });
 
-test("a secret that has ended never works again, but its name can get a new one", () => {
+test("a revoked or expired secret can't be reused, but its token name can get a new secret", () => {
   put("gpu", "a", { role: "prover" });
   put("cpu", "b", { role: "prover", expires_at: machine.time + 5 });
   revoke("gpu");
@@ -88,7 +88,7 @@ test("a secret that has ended never works again, but its name can get a new one"
   expect(put("gpu", "c", { role: "prover" })).toMatchObject({ type: "token-put" });
 });
 
-test("a revocation says whether a secret was in the variable alone, also when it is repeated", () => {
+test("a revocation reports whether a secret existed only in TROIKA_TOKENS, even when repeated", () => {
   const variable = [ROOT];
   for (let nth = 0; nth < 2; nth++)
     expect(revoke("root", { variable })).toEqual({ type: "token-revoked", variable: true });
@@ -97,7 +97,7 @@ test("a revocation says whether a secret was in the variable alone, also when it
   expect(revoke("root", { variable: moved })).toEqual({ type: "token-revoked", variable: false });
 });
 
-test("a revoked operator creates no successor, revokes no token and imports none", () => {
+test("a revoked operator can't create, revoke or import tokens", () => {
   put("ann", "ann", { role: "operator" });
   put("ben", "ben", { role: "operator" });
   put("cy", "cy", { role: "viewer" });
@@ -113,7 +113,7 @@ test("a revoked operator creates no successor, revokes no token and imports none
   expect([record("heir"), record("ben")?.ended]).toEqual([undefined, undefined]);
 });
 
-test("a full table forgets old revocations, but none of the variable, and still revokes", () => {
+test("a full table evicts old revocations except those for TROIKA_TOKENS, and still allows revoking", () => {
   const circuits = Array.from({ length: 32 }, (_, at) => `${at}`.padEnd(128, "c"));
   revoke("root", { variable: [ROOT] });
   put("first", "first", { role: "viewer" });
@@ -138,7 +138,7 @@ test("a full table forgets old revocations, but none of the variable, and still 
   ]);
 });
 
-test("a backup has the tokens, and of each secret the earlier end wins in a restore", () => {
+test("a backup includes tokens, and a restore keeps each secret's earlier expiry or revocation", () => {
   for (const secret of ["kept", "revoked there", "revoked here", "rotated"])
     put(secret.replace(" ", "-"), secret, { role: "prover" });
   revoke("revoked-there");

@@ -1,4 +1,4 @@
-/** `troika token` on a cluster whose upgrade from 0.7.0 to 0.9.0 was never finalized. */
+/** Tests `troika token` on a cluster whose upgrade from 0.7.0 to 0.9.0 was never finalized. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { troika } from "../cli/in-process.ts";
@@ -7,7 +7,7 @@ import { REPLICAS } from "../support/group.ts";
 import { entryOf } from "../support/tokens.ts";
 import { startOlder, switchCode } from "../upgrade/older-replicas.ts";
 
-test("the command says how to finalize, and works afterwards", async () => {
+test("troika token explains how to finalize the upgrade, and works once it is finalized", async () => {
   const TROIKA_TOKENS = JSON.stringify([entryOf("ops", "operator")]);
   const { url, close } = await startOlder(
     BEFORE_STORED_TOKENS,

@@ -1,4 +1,7 @@
-/** Which answers of replicas confirm a router's copy of the tokens, in cases that `test/tokens` does not reach. */
+/**
+ * Tests which replica responses confirm that a router's token cache is current, in cases that the other token
+ * tests don't reach.
+ */
 import { expect, test } from "vitest";
 import type { Leadership } from "../../src/protocol/rpc.ts";
 import { TokenCopy } from "../../src/router/cluster-client/token-copy.ts";
@@ -28,12 +31,12 @@ function confirms(...answers: readonly Leadership[]): boolean {
   return copy.isConfirmedSince(now);
 }
 
-test("a majority of the voters confirms the copy, and a learner does not count", () => {
+test("a quorum of voters confirms the token cache, and a learner doesn't count", () => {
   expect(confirms(answer("r2.a", OLD), answer("r3.a", OLD))).toBe(true);
   expect(confirms(answer("r2.a", OLD), answer("r4.a", OLD))).toBe(false);
 });
 
-test("a replaced replica that boots with its old disk does not count for its successor", () => {
+test("a replaced replica that boots from its old disk doesn't count in place of its successor", () => {
   const lagging = [answer("r2.a", NEW, { members_index: 2 }), answer("r2.a", [...OLD, "r3.b"])];
   for (const one of lagging) {
     expect(confirms(answer("r3.a", OLD), one)).toBe(false);
@@ -41,7 +44,7 @@ test("a replaced replica that boots with its old disk does not count for its suc
   }
 });
 
-test("a replica of an older release says nothing about a table that has tokens", () => {
+test("a replica on an older release can't confirm a non-empty token table", () => {
   const { tokens: _, ...older } = answer("r3.a", OLD);
   expect(confirms(answer("r2.a", OLD), older)).toBe(false);
 });

@@ -5,8 +5,11 @@ const HOSTS = "test/tokens/host-tokens.system.test.ts";
 const MEMBERSHIP = "src/router/host-membership.ts";
 const OTHER_HOST = test(HOSTS, "one host's token is listed and revoked through another host");
 const SHARED = test(HOSTS, "a shared token that was rotated in one host's file is revoked on all hosts");
-const LEARNER = test(HOSTS, "a host serves nobody before it has joined, or after its removal as a learner");
-const GROWTH = test(HOSTS, "the first server's admin works on every host that joins, until it is rotated");
+const LEARNER = test(HOSTS, "a host serves no requests before it joins, or after it is removed as a learner");
+const GROWTH = test(
+  HOSTS,
+  "the first server's admin token works on every host that joins, until it is rotated",
+);
 
 export const access: readonly Mutation[] = [
   {
@@ -15,7 +18,7 @@ export const access: readonly Mutation[] = [
     file: MEMBERSHIP,
     before: " && one.incarnation === incarnation",
     after: "",
-    killer: test(HOSTS, "a host that was replaced while it was off does not act for the cluster"),
+    killer: test(HOSTS, "a host that was replaced while powered off can't act on behalf of the cluster"),
   },
   {
     id: "non-member-serves",
@@ -79,6 +82,9 @@ export const access: readonly Mutation[] = [
     file: "cli/install/old-cluster.ts",
     before: "old === undefined) return [];",
     after: "old !== null) return [];",
-    killer: test(HOSTS, "after a restore, the check fails while a host of the old cluster is serving"),
+    killer: test(
+      HOSTS,
+      "after a restore, cluster --check fails while a host of the old cluster is still serving",
+    ),
   },
 ];

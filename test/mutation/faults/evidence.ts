@@ -32,7 +32,7 @@ export const evidence: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/state-machine/workload.test.ts",
-      "a new failure ends the doubling, unless its worker is known to fail every task",
+      "a new failure resets the slot doubling, unless its worker is known to fail every task",
     ),
   },
   {
@@ -76,7 +76,7 @@ export const evidence: readonly Mutation[] = [
     after: "worker.worker_id, tasks)",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "a paused worker takes over one task that has failed twice for each pause",
+      "a paused worker takes over only one twice-failed task per cooldown",
     ),
   },
   {
@@ -87,7 +87,7 @@ export const evidence: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "an idle worker takes over a task that it has failed only after a lost connection: %s",
+      "an idle worker takes over a task that it has failed only if the failure was transient: %s",
     ),
   },
   {
@@ -98,7 +98,7 @@ export const evidence: readonly Mutation[] = [
     after: "false ?",
     killer: test(
       "test/state-machine/pipelines.test.ts",
-      "the expired leaves of a chain are retried with a few writes each: %s first, %s at once",
+      "retrying a chain's expired leaves takes only a few writes each: %s first, in batches of %s",
     ),
   },
   {
@@ -131,7 +131,7 @@ export const evidence: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "a grant reads as many tasks beside 1,200 prefetched ones as beside 300",
+      "a grant reads no more records with 1,200 prefetched tasks than with 300",
     ),
   },
   {
@@ -142,7 +142,7 @@ export const evidence: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/files.test.ts",
-      "a limited token reads the %s of its task of rules %s, whatever other tasks have it",
+      "a circuit-limited token can read the %s of its version %s task, even if many other tasks share the file",
     ),
   },
 ];

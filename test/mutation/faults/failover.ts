@@ -15,7 +15,7 @@ export const failover: readonly Mutation[] = [
     file: "src/router/cluster-client/leader-search.ts",
     before: "doubt: isCutOff || !found.leads",
     after: "doubt: false",
-    killer: table("an idle group replaces a frozen leader"),
+    killer: table("an idle cluster replaces a frozen leader"),
   },
   {
     id: "slow-leader-doubted",
@@ -23,7 +23,7 @@ export const failover: readonly Mutation[] = [
     file: LINK_CHECK,
     before: "const ANSWER_MS = 1_500;",
     after: "const ANSWER_MS = 100;",
-    killer: table("an idle leader that needs 1.8 s for a write stays the leader"),
+    killer: table("an idle leader keeps its leadership when a write takes 1.8 s"),
   },
   {
     id: "silent-host-not-left",
@@ -31,7 +31,7 @@ export const failover: readonly Mutation[] = [
     file: "src/client/silent-hosts.ts",
     before: "if (others.length === 0) return",
     after: "if (others.length >= 0) return",
-    killer: table("clients leave a frozen host"),
+    killer: table("clients fail over from a frozen host"),
   },
   {
     id: "silent-stream-kept",
@@ -39,7 +39,7 @@ export const failover: readonly Mutation[] = [
     file: "src/client/event-stream.ts",
     before: "Number(response.headers.get(HEARTBEAT_HEADER)) || ",
     after: "",
-    killer: table("a stream leaves a frozen replica"),
+    killer: table("an event stream fails over from a frozen replica"),
   },
   {
     id: "silent-socket-kept",
@@ -47,7 +47,7 @@ export const failover: readonly Mutation[] = [
     file: "src/client/hints.ts",
     before: "const PING_MS = 3_000;",
     after: "const PING_MS = 10_000;",
-    killer: table("a pool leaves a frozen host"),
+    killer: table("a pool fails over from a frozen host"),
   },
   {
     id: "idle-host-unchecked",
@@ -55,7 +55,7 @@ export const failover: readonly Mutation[] = [
     file: LINK_CHECK,
     before: "await this.#check({ needsLeader: false });",
     after: "",
-    killer: table("an alert names an idle host that is cut off"),
+    killer: table("an alert fires for an idle host that is partitioned"),
   },
   {
     id: "cut-off-router-waits",
@@ -63,7 +63,7 @@ export const failover: readonly Mutation[] = [
     file: "src/router/cluster-client/leader-search.ts",
     before: "if (givesUp) return",
     after: "if (false) return",
-    killer: table("clients leave an idle host that is cut off"),
+    killer: table("clients fail over from an idle host that is partitioned"),
   },
   {
     id: "deaf-leader-stays",
@@ -71,7 +71,7 @@ export const failover: readonly Mutation[] = [
     file: "src/replica/peer-handlers.ts",
     before: "cannot_call: engine.linkCheck.missesLeader,",
     after: "",
-    killer: table("a leader that nobody can call hands over"),
+    killer: table("a leader whose incoming connections are blocked transfers leadership"),
   },
   {
     id: "silent-sender-awaited",
@@ -79,7 +79,7 @@ export const failover: readonly Mutation[] = [
     file: "src/replica/snapshot/snapshot-receiver.ts",
     before: "    else this.#stopWaiting();\n",
     after: "",
-    killer: table("a new leader's snapshot replaces the silent one's"),
+    killer: table("a snapshot download switches to the new leader when the old one freezes"),
   },
   {
     id: "idle-storage-untried",
@@ -87,7 +87,7 @@ export const failover: readonly Mutation[] = [
     file: LINK_CHECK,
     before: "const CHECKS_PER_WRITE = 4;",
     after: "const CHECKS_PER_WRITE = 4_000;",
-    killer: table("an idle host finds that its storage hangs"),
+    killer: table("an idle host detects that its storage is hanging"),
   },
   {
     id: "unheard-replica-sleeps",
@@ -95,7 +95,7 @@ export const failover: readonly Mutation[] = [
     file: "src/router/cluster-client/cluster-client.ts",
     before: "if (onHost === true) return;",
     after: "if (onHost !== undefined) return;",
-    killer: table("a pool leaves a leader that slept through its partition"),
+    killer: table("a pool fails over from a leader that was partitioned while idle"),
   },
   {
     id: "overdue-job-unnoticed",
@@ -121,7 +121,7 @@ export const failover: readonly Mutation[] = [
     file: CHANGES,
     before: "if (raft.status.applied >= index) return index;",
     after: "if (raft.status.applied >= index) return 0;",
-    killer: operator("an idle group with a dead follower refuses to remove the living one"),
+    killer: operator("an idle cluster with a dead follower refuses to remove the healthy one"),
   },
   {
     id: "dead-learner-promoted",
@@ -169,7 +169,7 @@ export const failover: readonly Mutation[] = [
     file: LINK_CHECK,
     before: "isMissed && couldLead",
     after: "isMissed",
-    killer: table("get no leadership if they can call no replica"),
+    killer: table("aren't offered leadership if they can't connect to any replica"),
   },
   {
     id: "handover-without-backoff",
@@ -185,7 +185,7 @@ export const failover: readonly Mutation[] = [
     file: FIND_LEADER,
     before: "best?.voters ?? names.filter(mayVote)",
     after: "names",
-    killer: table("it is ready without one voter and a learner"),
+    killer: table("it returns 200 while one voter and a learner are down"),
   },
   {
     id: "learners-in-majority-during-upgrade",
@@ -195,7 +195,7 @@ export const failover: readonly Mutation[] = [
     after: "names",
     killer: test(
       "test/router/forwarding.test.ts",
-      "leaves a new learner out of the majority, although the older leader names no voters",
+      "doesn't count a new learner toward the quorum, even if the leader's older release doesn't list the voters",
     ),
   },
   {
@@ -215,7 +215,10 @@ export const failover: readonly Mutation[] = [
     file: "src/router/cluster-client/cluster-client.ts",
     before: "return cache.candidates;",
     after: "return cache.names;",
-    killer: test("test/router/added-host.test.ts", "it finds its own replica when all founders have left"),
+    killer: test(
+      "test/router/added-host.test.ts",
+      "the router finds its own replica after all the original members have left",
+    ),
   },
   {
     id: "learners-vote-for-readiness",
@@ -223,7 +226,7 @@ export const failover: readonly Mutation[] = [
     file: FIND_LEADER,
     before: "voters.includes(name) && learner !== true",
     after: "true",
-    killer: table("two learners do not make up for two voters"),
+    killer: table("it returns 503 while two voters are down, even with two healthy learners"),
   },
   {
     id: "probes-pile-up",
@@ -231,7 +234,9 @@ export const failover: readonly Mutation[] = [
     file: FIND_LEADER,
     before: "openProbes.set(name, open);",
     after: "",
-    killer: table("on Cloudflare a request leaves a silent leader within the platform's six calls"),
+    killer: table(
+      "on Cloudflare, a request fails over from a frozen leader within the limit of six concurrent calls",
+    ),
   },
   {
     id: "failed-successor-chosen-again",
@@ -239,7 +244,7 @@ export const failover: readonly Mutation[] = [
     file: "src/replica/membership/leadership-transfer.ts",
     before: "isAvoided(a) - isAvoided(b) || ",
     after: "",
-    killer: operator("a repeated transfer avoids a follower that cannot ask for votes"),
+    killer: operator("a retried leadership transfer avoids a follower that can't request votes"),
   },
   {
     id: "lone-idle-leader-healthy",
@@ -247,6 +252,6 @@ export const failover: readonly Mutation[] = [
     file: "src/router/routes/cluster.ts",
     before: "found?.minority !== true",
     after: "true",
-    killer: table("/health of an idle cluster on Cloudflare fails while only its leader answers"),
+    killer: table("/health of an idle cluster on Cloudflare fails while only the leader responds"),
   },
 ];

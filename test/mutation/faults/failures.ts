@@ -44,7 +44,7 @@ export const failures: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/failures.test.ts",
-      "a worker's failures still excuse the next one after a restart",
+      "a worker's failure streak survives its restart, so the next failure is still excused",
     ),
   },
   {
@@ -245,7 +245,7 @@ export const failures: readonly Mutation[] = [
     after: "failing.workers",
     killer: test(
       "test/state-machine/failures.test.ts",
-      "the last round still awaits a worker that has lost a connection in it",
+      "the last round keeps waiting for a worker whose failure was transient",
     ),
   },
   {

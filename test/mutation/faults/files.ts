@@ -8,7 +8,10 @@ export const files: readonly Mutation[] = [
     file: "src/state-machine/apply/files.ts",
     before: "file.revision !== revision || ",
     after: "",
-    killer: test("test/state-machine/files.test.ts", "a check counts only for the parts that it has read"),
+    killer: test(
+      "test/state-machine/files.test.ts",
+      "a hash check is ignored if a part has been replaced since it was read",
+    ),
   },
   {
     id: "file-read-without-lease",

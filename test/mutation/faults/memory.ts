@@ -79,6 +79,9 @@ export const memory: readonly Mutation[] = [
     file: "src/state-machine/versions.ts",
     before: "return RULE.witnessOnly;",
     after: "return 11;",
-    killer: test("test/state-machine/newer-definitions.test.ts", "rules %i are needed to register %j"),
+    killer: test(
+      "test/state-machine/newer-definitions.test.ts",
+      "state machine version %i is required to register %j",
+    ),
   },
 ];

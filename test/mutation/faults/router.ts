@@ -10,7 +10,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/routes/exports.ts",
     before: '    path: "/api/v1/cluster/export",\n    access: "backup",',
     after: '    path: "/api/v1/cluster/export",\n    access: "any",',
-    killer: test(ACCESS, "%s accepts only the roles in the list"),
+    killer: test(ACCESS, "%s accepts only the documented roles"),
   },
   {
     id: "limit-not-passed-on",
@@ -18,7 +18,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/middleware/authorization.ts",
     before: "{ separate: true }), ...(circuits && { circuits })",
     after: "{ separate: true }), ...(circuits && {})",
-    killer: test(ACCESS, "%s accepts only the roles in the list"),
+    killer: test(ACCESS, "%s accepts only the documented roles"),
   },
   {
     id: "any-token-passes",
@@ -26,7 +26,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/middleware/authentication.ts",
     before: "({ sha256 }) => equalDigests(hash, sha256)",
     after: "() => form === 0",
-    killer: test(ACCESS, "%s accepts only the roles in the list"),
+    killer: test(ACCESS, "%s accepts only the documented roles"),
   },
   {
     id: "proxy-opens-all",
@@ -36,7 +36,7 @@ export const router: readonly Mutation[] = [
     after: 'if (proxied === "")',
     killer: test(
       "test/tokens/authentication.test.ts",
-      "refuses requests with %s, which come through a proxy",
+      "rejects requests with the %s header, because they came through a proxy",
     ),
   },
   {
@@ -77,7 +77,7 @@ export const router: readonly Mutation[] = [
     after: 'new Set(["too-large",',
     killer: test(
       "test/router/forwarding.test.ts",
-      "is 'overloaded' at once if no attempt can have taken effect",
+      "is 'overloaded' immediately if no attempt could have taken effect",
     ),
   },
   {
@@ -97,7 +97,10 @@ export const router: readonly Mutation[] = [
     file: "src/router/cluster-client/leader-search.ts",
     before: "leader === from || !NODE_ID.test(leader)",
     after: 'leader !== ""',
-    killer: test("test/router/forwarding.test.ts", "follows a hint at once, remembers it and logs it"),
+    killer: test(
+      "test/router/forwarding.test.ts",
+      "follows a leader hint immediately, caches it and logs it",
+    ),
   },
   {
     id: "silent-leader-waited-for",
@@ -116,10 +119,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/cluster-client/leader-search.ts",
     before: "    probe: { ...search.probe, at: Math.min(search.probe.at, now) },\n",
     after: "",
-    killer: test(
-      "test/router/forwarding.test.ts",
-      "sends the request to a new leader at once, also during a pause",
-    ),
+    killer: test("test/router/forwarding.test.ts", "cuts a backoff short when a new leader is elected"),
   },
   {
     id: "poll-waits-anew",
@@ -129,7 +129,7 @@ export const router: readonly Mutation[] = [
     after: "call.wait_ms ?? 0",
     killer: test(
       "test/router/forwarding.test.ts",
-      "of a long poll comes from the next leader within the remaining waiting time",
+      "comes from the next leader within a long poll's remaining wait time",
     ),
   },
   {
@@ -149,7 +149,7 @@ export const router: readonly Mutation[] = [
     file: "src/router/compute/bounded-cache.ts",
     before: "if (this.#bytes <= this.#bytes_max) return;\n    for",
     after: "if (this.#bytes <= 1_000 * this.#bytes_max) return;\n    for",
-    killer: test("test/router/known-leases.test.ts", "forgets the oldest leases first"),
+    killer: test("test/router/known-leases.test.ts", "evicts the oldest leases first"),
   },
   {
     id: "abandoned-slot",
@@ -189,7 +189,7 @@ export const router: readonly Mutation[] = [
     after: "return path.slice(0, LOGGED_PATH_MAX);",
     killer: test(
       "test/router/identifiers.test.ts",
-      "the log names the task of a lease, but not the secret id with which others could end the lease",
+      "the request log shows a lease's task, but not the secret that would let others end the lease",
     ),
   },
   {
@@ -200,7 +200,7 @@ export const router: readonly Mutation[] = [
     after: "if (others.length > 0) void answerAll(others, answers);",
     killer: test(
       "test/router/proposal-coalescer.test.ts",
-      "outlives the client of the request that made it, because others depend on it",
+      "continues after the sending request's client disconnects, because other requests depend on it",
     ),
   },
   {
@@ -211,7 +211,7 @@ export const router: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/router/proposal-coalescer.test.ts",
-      "fails for all its proposals, which are then sent singly for ten seconds, in case the replica is older",
+      "that fails rejects all its proposals and disables batching for ten seconds, in case the replica is older",
     ),
   },
 ];

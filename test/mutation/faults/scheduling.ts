@@ -10,7 +10,7 @@ export const scheduling: readonly Mutation[] = [
     after: "state.rules > 0 || first === undefined",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "by rules %i, the slot that an overdue task wins for its circuit goes to %s",
+      "in state machine version %i, the slot that an overdue task wins for its circuit goes to %s",
     ),
   },
   {
@@ -19,7 +19,7 @@ export const scheduling: readonly Mutation[] = [
     file: "src/state-machine/apply/urgency.ts",
     before: "is_settled && state.rules < RULE.urgentBeforeMoved",
     after: "is_settled",
-    killer: test("test/state-machine/urgency.test.ts", "a task that was refused twice makes way for %s"),
+    killer: test("test/state-machine/urgency.test.ts", "a task that has been displaced twice yields to %s"),
   },
   {
     id: "moved-yields-to-all",
@@ -27,7 +27,7 @@ export const scheduling: readonly Mutation[] = [
     file: "src/state-machine/apply/urgency.ts",
     before: "!is_settled || circuit === task.circuit",
     after: "circuit !== undefined",
-    killer: test("test/state-machine/urgency.test.ts", "a task that was refused twice makes way for %s"),
+    killer: test("test/state-machine/urgency.test.ts", "a task that has been displaced twice yields to %s"),
   },
   {
     id: "endless-moves",
@@ -81,7 +81,7 @@ export const scheduling: readonly Mutation[] = [
     after: ") return false;\n  return !",
     killer: test(
       "test/state-machine/urgency.test.ts",
-      "an idle worker takes over a task that it has failed only after a lost connection: %s",
+      "an idle worker takes over a task that it has failed only if the failure was transient: %s",
     ),
   },
   {
@@ -114,7 +114,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "with rules 13 %s, lost connections end a task one wait after they began, however long the round was",
+      "with version 13 %s, transient failures fail a task only once they have lasted for the full fault wait",
     ),
   },
   {
@@ -136,7 +136,7 @@ export const scheduling: readonly Mutation[] = [
     after: "return !isFull(state) && ",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "by rules %i with full memory, a task is %s while its only fit machine is busy",
+      "in version %i at the memory limit, a task is %s while its only capable worker is busy",
     ),
   },
   {
@@ -147,7 +147,7 @@ export const scheduling: readonly Mutation[] = [
     after: "const ROUNDS_MIN = 64_000;",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "a backlog takes bounded memory, ends no task before its busy machine has tried it, and then ends",
+      "a failing backlog uses bounded memory, and its tasks fail only after the busy worker has tried them",
     ),
   },
   {
@@ -158,7 +158,7 @@ export const scheduling: readonly Mutation[] = [
     after: "given",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "by rules %i with full memory, a task is %s after two machines have spent its attempts in turn",
+      "in version %i at the memory limit, a task is %s after two workers take turns failing it",
     ),
   },
   {
@@ -169,7 +169,7 @@ export const scheduling: readonly Mutation[] = [
     after: "return !one.awaited;",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "by rules %i, a task is %s after 600 spot machines have failed its last round",
+      "in version %i, a task is %s after 600 spot machines fail it in its last round",
     ),
   },
   {
@@ -180,7 +180,7 @@ export const scheduling: readonly Mutation[] = [
     after: "FAILED_WORKERS_MAX - 1",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "the last round awaits the fit worker among 50 machines with a pool for each of 8 GPUs",
+      "the last round waits for the only capable worker in a fleet of 400",
     ),
   },
   {
@@ -191,7 +191,7 @@ export const scheduling: readonly Mutation[] = [
     after: "workers.length >= ROUND_WORKERS_MAX",
     killer: test(
       "test/state-machine/last-round.test.ts",
-      "a fleet that is too large for a last round does not fail a task before its fit worker has tried it",
+      "in a fleet too large for a last round, a task doesn't fail before the capable worker has tried it",
     ),
   },
   {
@@ -213,7 +213,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/interruptions.test.ts",
-      "an urgent task goes to the end of the queue too, also on a replica that restarts",
+      "ten interruptions move even an urgent task to the back of the queue, and a replica restart preserves that",
     ),
   },
   {
@@ -224,7 +224,7 @@ export const scheduling: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/interruptions.test.ts",
-      "rules 12 store no interruption, and a task that has one needs rules 13",
+      "state machine version 12 doesn't record interruptions, and an interrupted task requires version 13",
     ),
   },
 ];

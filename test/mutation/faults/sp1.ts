@@ -48,7 +48,7 @@ export const sp1: readonly Mutation[] = [
     after: "uncounted: excuse(",
     killer: test(
       "test/state-machine/failures.test.ts",
-      "a proof of another program spends no attempt, even a task's only one",
+      "a proof of the wrong program doesn't count toward max_attempts, even if that is 1",
     ),
   },
   {

@@ -29,7 +29,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "newestUnstartedLeases(state, worker, 0)",
     killer: test(
       "test/state-machine/scheduling.test.ts",
-      "returns leases again that no heartbeat has listed, because the worker may not know them",
+      "resends leases that no heartbeat has listed, because the worker may not have received them",
     ),
   },
   {
@@ -40,7 +40,7 @@ export const stateMachine: readonly Mutation[] = [
     after: 'else if (!same_process && before.state === "dead")',
     killer: test(
       "test/state-machine/workers.test.ts",
-      "with a new boot id ends the old leases, which counts as a loss but spends no attempt",
+      "with a new boot ID ends the old leases, which counts as a loss but uses no attempt",
     ),
   },
   {
@@ -60,7 +60,7 @@ export const stateMachine: readonly Mutation[] = [
     file: "src/state-machine/apply/workers.ts",
     before: 'if (command.state === "dead") {',
     after: 'if (command.state === "dead" && worker.draining) {',
-    killer: test("test/state-machine/workers.test.ts", "dead ends all its leases as losses"),
+    killer: test("test/state-machine/workers.test.ts", "changing to dead ends all its leases as losses"),
   },
   {
     id: "removed-spends",
@@ -115,7 +115,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "if (known.digest === operation.digest && known.term === term) return outcomeOf(known);",
     killer: test(
       "test/state-machine/operations.test.ts",
-      "repeated after a change of leader has its first result",
+      "resent after a leader change returns the original result",
     ),
   },
   {
@@ -148,7 +148,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "record.expires_at + 60_000 <= this.#state.now ? undefined : record;",
     killer: test(
       "test/state-machine/operations.test.ts",
-      "in any history every id has one result until it is deleted, is reported once and is in the list",
+      "in any history, each operation ID has one result until it expires, is reported once, and is listed",
     ),
   },
   {
@@ -159,7 +159,7 @@ export const stateMachine: readonly Mutation[] = [
     after: 'if (record.digest !== "")',
     killer: test(
       "test/state-machine/repeated-commands.test.ts",
-      "repeated with another body is refused and changes nothing",
+      "reused with a different body is rejected and changes nothing",
     ),
   },
   {
@@ -170,7 +170,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "export const KEY_MS = 3_600_000;",
     killer: test(
       "test/state-machine/repeated-commands.test.ts",
-      "the metrics show how long idempotency keys last: less than a day after a million newer ones",
+      "the reported lifetime of idempotency keys drops below a day when the key limit is reached",
     ),
   },
   {
@@ -200,7 +200,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "const isEmpty = events === 0 && operations.lastIndex === 0;",
     killer: test(
       "test/state-machine/export.test.ts",
-      "is refused if there are tasks, events or operations, but not if workers have registered",
+      "is rejected if the cluster has tasks, events or operations, but not if it has only workers",
     ),
   },
   {
@@ -211,7 +211,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "if (line > known.lines + 100) {",
     killer: test(
       "test/state-machine/export.test.ts",
-      "applies each line once and in order: repeats change nothing, and a gap is refused",
+      "applies each line once and in order, ignoring duplicates and rejecting gaps",
     ),
   },
   {
@@ -220,10 +220,7 @@ export const stateMachine: readonly Mutation[] = [
     file: "src/state-machine/apply/import.ts",
     before: "!creates) return undefined;",
     after: '!creates || command.type === "append-event") return undefined;',
-    killer: test(
-      "test/state-machine/export.test.ts",
-      "refuses other writes until it is complete or has stopped for a while",
-    ),
+    killer: test("test/state-machine/export.test.ts", "blocks other writes until it completes or stalls"),
   },
   {
     id: "backlog-unbounded",
@@ -244,7 +241,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "most: 100",
     killer: test(
       "test/state-machine/backlog.test.ts",
-      "of a full group can be processed: %s workers may register",
+      "can still be drained when storage is full, because %s workers may register",
     ),
   },
   {
@@ -285,7 +282,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "task.attempts_spent === task.max_attempts",
     killer: test(
       "test/state-machine/rules-9/retries.test.ts",
-      "waits for the other one, so that a broken worker cannot end the task",
+      "waits for the busy worker, so that a broken one can't fail the task",
     ),
   },
   {
@@ -296,7 +293,7 @@ export const stateMachine: readonly Mutation[] = [
     after: "lane.retries ? first : this.#earlier(first, this.#top(lane.ready))",
     killer: test(
       "test/state-machine/rules-9/retries.test.ts",
-      "does not delay new tasks, also if there are hundreds like it",
+      "doesn't delay new tasks, even if there are hundreds like it",
     ),
   },
   {

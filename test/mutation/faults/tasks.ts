@@ -12,7 +12,7 @@ export const tasks: readonly Mutation[] = [
       '  if (same !== undefined && same.status === "pending")\n    return { type: "submitted", task_id: same.task_id, cached: false, status: same.status };\n',
     killer: test(
       "test/state-machine/tasks.test.ts",
-      "the same task id again returns the same task, not marked as cached",
+      "resubmitting the same task ID returns that task without marking it as cached",
     ),
   },
   {
@@ -32,7 +32,7 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/apply/tasks.ts",
     before: "  if (hasEnded(task.status))\n    return refused(",
     after: '  if (hasEnded(task.status) && task.status !== "completed")\n    return refused(',
-    killer: test("test/state-machine/interventions.test.ts", "is refused for ended and unknown tasks"),
+    killer: test("test/state-machine/interventions.test.ts", "is rejected for completed and unknown tasks"),
   },
   {
     id: "retry-beside-duplicate",
@@ -42,7 +42,7 @@ export const tasks: readonly Mutation[] = [
     after: '  if (holder?.status !== "completed") return refusal;\n',
     killer: test(
       "test/state-machine/interventions.test.ts",
-      "is refused if another task has the content, and for leased, completed and unknown tasks",
+      "is rejected if another task has the same content, and for leased, completed and unknown tasks",
     ),
   },
   {
@@ -51,7 +51,7 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/apply/tasks.ts",
     before: "first.at >= ended_before) break;",
     after: "first.at > ended_before + 60_000) break;",
-    killer: test("test/state-machine/tasks.test.ts", "leaves a task until its retention is over"),
+    killer: test("test/state-machine/tasks.test.ts", "keeps a task until its retention period is over"),
   },
   {
     id: "forgets-retried",
@@ -59,7 +59,10 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/apply/tasks.ts",
     before: "!hasEnded(task.status) || task.completed_at !== (first.ended_at ?? first.at))",
     after: "!hasEnded(task.status))",
-    killer: test("test/state-machine/tasks.test.ts", "counts from the last end of a task that was retried"),
+    killer: test(
+      "test/state-machine/tasks.test.ts",
+      "measures a retried task's retention from when it last finished",
+    ),
   },
   {
     id: "foreign-duplicate",
@@ -69,7 +72,7 @@ export const tasks: readonly Mutation[] = [
     after: 'return content_hash !== "" ? content_hash : ',
     killer: test(
       "test/state-machine/owners.test.ts",
-      "submitted with a delay of a month delays only its owner's task",
+      "doesn't let one owner's month-long delay affect another owner's task",
     ),
   },
   {
@@ -88,7 +91,7 @@ export const tasks: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/scheduling.test.ts",
-      "is refused for an unknown or dead worker and for an older process",
+      "is rejected for an unknown or dead worker, and for a worker's previous process",
     ),
   },
   {
@@ -97,7 +100,10 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/apply/leases.ts",
     before: "if (lease.attempt.worker_id === worker_id) return lease;",
     after: "if (lease.attempt.worker_id === worker_id || lease.current) return lease;",
-    killer: test("test/state-machine/leases.test.ts", "by another worker than the owner changes nothing"),
+    killer: test(
+      "test/state-machine/leases.test.ts",
+      "by a worker that doesn't hold the lease changes nothing",
+    ),
   },
   {
     id: "proof-after-cancel",
@@ -118,7 +124,7 @@ export const tasks: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/state-machine/leases.test.ts",
-      "repeated with the same proof is a duplicate, with another one a mismatch",
+      "that is resent is a duplicate if the proof is the same, and a mismatch otherwise",
     ),
   },
   {
@@ -129,7 +135,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (!takesResult(state, task) || !current) return superseded(lease);",
     killer: test(
       "test/state-machine/leases.test.ts",
-      "from an old lease while the task is open is accepted late and supersedes the holder",
+      "from an old lease is accepted late and supersedes the current lease",
     ),
   },
   {
@@ -138,10 +144,7 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/apply/leases.ts",
     before: 'if (!lease.current) return endedAs(lease, "failed");',
     after: "if (!lease.current) return superseded(lease);",
-    killer: test(
-      "test/state-machine/leases.test.ts",
-      "repeated returns the same result and spends no further attempt",
-    ),
+    killer: test("test/state-machine/leases.test.ts", "is idempotent and uses no extra attempt"),
   },
   {
     id: "final-failure-retried",
@@ -149,7 +152,7 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/apply/leases.ts",
     before: "final: !uncounted && !retryable",
     after: "final: false",
-    killer: test("test/state-machine/tasks.test.ts", "a failure that is not retryable ends the task at once"),
+    killer: test("test/state-machine/tasks.test.ts", "a non-retryable failure fails the task immediately"),
   },
   {
     id: "no-backoff",
@@ -159,7 +162,7 @@ export const tasks: readonly Mutation[] = [
     after: "now;",
     killer: test(
       "test/state-machine/tasks.test.ts",
-      "a retryable failure spends an attempt and keeps its worker from the task, twice as long each time, up to a minute",
+      "a retryable failure uses an attempt, and its worker backs off exponentially for up to a minute",
     ),
   },
   {
@@ -170,7 +173,7 @@ export const tasks: readonly Mutation[] = [
     after: 'new Set(["failed", "proof-invalid", "timed-out", "worker-lost"]);',
     killer: test(
       "test/state-machine/workers.test.ts",
-      "with a new boot id ends the old leases, which counts as a loss but spends no attempt",
+      "with a new boot ID ends the old leases, which counts as a loss but uses no attempt",
     ),
   },
   {
@@ -192,7 +195,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (end.final || attempts_spent > task.max_attempts)",
     killer: test(
       "test/state-machine/tasks.test.ts",
-      "a task fails with its last error when its attempts are spent",
+      "a task fails with its last error when it runs out of attempts",
     ),
   },
   {
@@ -203,7 +206,7 @@ export const tasks: readonly Mutation[] = [
     after: "if (attempts.length <= 100 * ATTEMPTS_MAX) return attempts;",
     killer: test(
       "test/state-machine/tasks.test.ts",
-      "a task that is retried for weeks keeps its first and last attempts and the number of all",
+      "a task retried 500 times keeps only its first and last 32 attempts, plus the total count",
     ),
   },
   {
@@ -212,7 +215,7 @@ export const tasks: readonly Mutation[] = [
     file: "src/state-machine/state/task-lifecycle.ts",
     before: "shortened(end.error, ERROR_CHARACTERS_MAX)",
     after: "end.error",
-    killer: test("test/state-machine/leases.test.ts", "keeps no more of an error than a thousand characters"),
+    killer: test("test/state-machine/leases.test.ts", "truncates the error to 1,000 characters"),
   },
   {
     id: "resumed-twice",
@@ -222,7 +225,7 @@ export const tasks: readonly Mutation[] = [
     after: "mayGoOn(attempt)",
     killer: test(
       "test/state-machine/incidents.test.ts",
-      "is resumed with its time limit, also after another worker has given the task back",
+      "resumes with its original time limit, even after another worker has leased and released the task",
     ),
   },
   {

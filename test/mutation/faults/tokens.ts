@@ -26,7 +26,7 @@ export const tokens: readonly Mutation[] = [
       '[inVariable(hashes, entries)].find(({ type }) => type === "valid") ?? stored[0] ?? inVariable(hashes, entries)',
     killer: test(
       ROUTERS,
-      "a host without a majority refuses a token of the variable that its own replica knows as revoked",
+      "a host without a quorum rejects a TROIKA_TOKENS entry that its own replica knows is revoked",
     ),
   },
   {
@@ -37,7 +37,7 @@ export const tokens: readonly Mutation[] = [
     after: "hashes.slice(0, 1).flatMap((hash) =>",
     killer: test(
       ROUTERS,
-      "a limited token of the variable keeps its limit when it is moved, and ends when it is revoked",
+      "a limited token keeps its limit when moved from TROIKA_TOKENS into the cluster, and can then be revoked",
     ),
   },
   {
@@ -46,7 +46,7 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: 'if (found.type === "unknown" && !isCurrent) return { ok: false, problem: UNCONFIRMED };',
     after: "",
-    killer: test(ROUTERS, "an outage gives 503 and no 401, and stale reads go on for an hour"),
+    killer: test(ROUTERS, "an outage returns 503 instead of 401, and stale reads keep working for an hour"),
   },
   {
     id: "stale-reads-for-ever",
@@ -54,7 +54,7 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: "const WITHOUT_QUORUM_MS = 3_600_000;",
     after: "const WITHOUT_QUORUM_MS = 36_000_000;",
-    killer: test(ROUTERS, "an outage gives 503 and no 401, and stale reads go on for an hour"),
+    killer: test(ROUTERS, "an outage returns 503 instead of 401, and stale reads keep working for an hour"),
   },
   {
     id: "stored-token-posts-without-quorum",
@@ -62,7 +62,7 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: "reads || !is_stored",
     after: "true",
-    killer: test(ROUTERS, "an outage gives 503 and no 401, and stale reads go on for an hour"),
+    killer: test(ROUTERS, "an outage returns 503 instead of 401, and stale reads keep working for an hour"),
   },
   {
     id: "unconfirmed-token-writes",
@@ -70,7 +70,7 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: "(stale || this.#passed.is_confirmed)",
     after: "true",
-    killer: test(ROUTERS, "a revoked token of the variable cannot write in the seconds after an outage"),
+    killer: test(ROUTERS, "a revoked TROIKA_TOKENS entry can't write right after an outage"),
   },
   {
     id: "check-holds-for-ever",
@@ -86,7 +86,10 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: "has_waited ? this.beforeCall(stale) : undefined",
     after: "undefined",
-    killer: test(ROUTERS, "a wait that began in time gives a revoked token nothing"),
+    killer: test(
+      ROUTERS,
+      "a long poll returns 401 even if it started before the router learned of the token's revocation",
+    ),
   },
   {
     id: "silence-admits-variable",
@@ -96,7 +99,7 @@ export const tokens: readonly Mutation[] = [
     after: "if (false)",
     killer: test(
       ROUTERS,
-      "a replica that is slow to start does not let a revoked token of the variable read",
+      "a revoked TROIKA_TOKENS entry can't read while the host's replica is slow to start",
     ),
   },
   {
@@ -105,7 +108,7 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: "else stream.terminate();",
     after: "else stream.enqueue(chunk);",
-    killer: test(ROUTERS, "the stream of a %s token ends in time"),
+    killer: test(ROUTERS, "a %s token's event stream closes within 40 s"),
   },
   {
     id: "live-stream-needs-no-quorum",
@@ -113,7 +116,10 @@ export const tokens: readonly Mutation[] = [
     file: AUTH,
     before: "await checkNow(stale)",
     after: "await checkNow(true)",
-    killer: test(ROUTERS, "a live stream of %s ends in time at a router that can make no new calls"),
+    killer: test(
+      ROUTERS,
+      "the live stream of the revoked token %s closes in time, even if its router can't make new calls",
+    ),
   },
   {
     id: "replaced-replica-confirms-tokens",
@@ -123,7 +129,7 @@ export const tokens: readonly Mutation[] = [
     after: "names.includes(seen.name)",
     killer: test(
       "test/tokens/token-copy.test.ts",
-      "a replaced replica that boots with its old disk does not count for its successor",
+      "a replaced replica that boots from its old disk doesn't count in place of its successor",
     ),
   },
   {
@@ -132,7 +138,7 @@ export const tokens: readonly Mutation[] = [
     file: QUESTIONS,
     before: "CONFIRMED_MS = 30_000;",
     after: "CONFIRMED_MS = 300_000;",
-    killer: test(ROUTERS, "the stream of a %s token ends in time"),
+    killer: test(ROUTERS, "a %s token's event stream closes within 40 s"),
   },
   {
     id: "unknown-tokens-load-replicas",
@@ -140,7 +146,10 @@ export const tokens: readonly Mutation[] = [
     file: QUESTIONS,
     before: "if (isRecent(copy.question.beganAt, UNKNOWN_PERIOD_MS)) await",
     after: "if (false) await",
-    killer: test(ROUTERS, "unknown tokens wake no idle group, and ask once a second however many they are"),
+    killer: test(
+      ROUTERS,
+      "unknown tokens don't wake an idle cluster, and trigger at most one refresh per second",
+    ),
   },
   {
     id: "scrape-probes-twice",
@@ -148,7 +157,10 @@ export const tokens: readonly Mutation[] = [
     file: QUESTIONS,
     before: "this.#probe = { beganAt, found };",
     after: "",
-    killer: test(ROUTERS, "a scrape of an idle cluster costs no further call, and wakes nothing"),
+    killer: test(
+      ROUTERS,
+      "authenticating a scrape of an idle cluster takes no extra calls and doesn't wake it",
+    ),
   },
   {
     id: "minority-confirms-tokens",
@@ -166,7 +178,7 @@ export const tokens: readonly Mutation[] = [
     after: "0",
     killer: test(
       ROUTERS,
-      "replicas that restart before they know of a revocation's commit do not confirm the old table",
+      "replicas that restart before learning that a revocation committed don't confirm the old token table",
     ),
   },
   {
@@ -175,7 +187,10 @@ export const tokens: readonly Mutation[] = [
     file: COPY,
     before: "this.#isOfOtherCluster(one) && one.askedAt > this.#loadedAt",
     after: "false",
-    killer: test(ROUTERS, "a router that outlives its cluster takes the tokens of the new one"),
+    killer: test(
+      ROUTERS,
+      "a running router switches to the new cluster's tokens after the cluster is recreated",
+    ),
   },
   {
     id: "answers-confirm-nothing",
@@ -183,7 +198,7 @@ export const tokens: readonly Mutation[] = [
     file: COPY,
     before: "this.#ofQuorumRound = { ...(version ?? EMPTY), name, askedAt };",
     after: "",
-    killer: test(ROUTERS, "a busy router makes no call for its tokens"),
+    killer: test(ROUTERS, "a busy router makes no extra calls to refresh its token cache"),
   },
   {
     id: "restart-forgets-token-change",
@@ -221,7 +236,10 @@ export const tokens: readonly Mutation[] = [
     file: RULES,
     before: "return isOperator ? undefined : tokenEnded();",
     after: "return undefined;",
-    killer: test(ROUTERS, "a revoked operator creates no successor at a router that has not heard of it"),
+    killer: test(
+      ROUTERS,
+      "a revoked operator can't create a token through a router whose token cache is stale",
+    ),
   },
   {
     id: "revoked-operator-imports-heir",
@@ -229,7 +247,7 @@ export const tokens: readonly Mutation[] = [
     file: "src/replica/rpc-handlers.ts",
     before: 'item.type === "token" && credential && { credential }',
     after: "{}",
-    killer: test(ROUTERS, "a revoked operator imports no successor"),
+    killer: test(ROUTERS, "an operator that is revoked during an import can't import a new token"),
   },
   {
     id: "ended-secret-revived",
@@ -237,7 +255,10 @@ export const tokens: readonly Mutation[] = [
     file: RULES,
     before: "if (!isValidAt(known, state.now))",
     after: "if (false)",
-    killer: test(MACHINE, "a secret that has ended never works again, but its name can get a new one"),
+    killer: test(
+      MACHINE,
+      "a revoked or expired secret can't be reused, but its token name can get a new secret",
+    ),
   },
   {
     id: "rotation-prolongs-secret",
@@ -245,7 +266,10 @@ export const tokens: readonly Mutation[] = [
     file: RULES,
     before: "Math.min(time, record.expires_at ?? time)",
     after: "time",
-    killer: test(MACHINE, "a rotation keeps the rights, and never prolongs an older secret"),
+    killer: test(
+      MACHINE,
+      "a rotation keeps the token's permissions, and never extends an older secret's expiry",
+    ),
   },
   {
     id: "full-table-revives-variable",
@@ -255,7 +279,7 @@ export const tokens: readonly Mutation[] = [
     after: "",
     killer: test(
       MACHINE,
-      "a full table forgets old revocations, but none of the variable, and still revokes",
+      "a full table evicts old revocations except those for TROIKA_TOKENS, and still allows revoking",
     ),
   },
   {
@@ -264,6 +288,9 @@ export const tokens: readonly Mutation[] = [
     file: RULES,
     before: "  const known = state.tokens.get(record.sha256);\n  if (known === undefined) {",
     after: "  const known = state.tokens.get(record.sha256);\n  if (known === undefined || known.ended) {",
-    killer: test(MACHINE, "a backup has the tokens, and of each secret the earlier end wins in a restore"),
+    killer: test(
+      MACHINE,
+      "a backup includes tokens, and a restore keeps each secret's earlier expiry or revocation",
+    ),
   },
 ];

@@ -1,11 +1,14 @@
-/** A history of commands with the digests of what one release made of it. `npm run record-release` writes them; `old-logs.test.ts` replays them. */
+/**
+ * Recorded command histories, with digests of the outcomes and state that a release produced from them.
+ * `npm run record-release` writes them, and `old-logs.test.ts` replays them.
+ */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import type { Command, CommandBody, Records, StateMachine, Table } from "../../../src/state-machine/index.ts";
 import { contentsOf, type Entry } from "../machine.ts";
 
-/** Besides commands, the log has elections and changes of members. */
+/** An entry in a recorded log: a command, an election or a membership change. */
 export type Happening =
   | Entry
   | { readonly elected: Parameters<StateMachine["elected"]> }
@@ -16,11 +19,11 @@ export interface History {
   readonly log: readonly Happening[];
   /** One digest of the outcomes, and one of each table. */
   readonly digests: Readonly<Record<string, string>>;
-  /** See {@link versionsOf}. Releases before 5eeb8dfa have none. */
+  /** The digest from {@link versionsOf}. Missing for releases before 5eeb8dfa. */
   readonly versions?: string;
 }
 
-/** Messages for people may change. */
+/** Matches human-readable messages, which may change and are therefore excluded from the digests. */
 const DETAILS = /"detail":"(?:[^"\\]|\\.)*"/g;
 
 const digestOf = (text: string): string =>
@@ -42,7 +45,7 @@ export function replay(
   return { outcomes: digestOf(JSON.stringify(outcomes)), ...Object.fromEntries(stored) };
 }
 
-/** A digest of the oldest rules that a router asks for with each command. */
+/** Returns a digest of the minimum state machine version that the router assigns to each command. */
 export function versionsOf(
   log: readonly Happening[],
   commandOf: (body: CommandBody, id: string) => Command,

@@ -1,4 +1,7 @@
-/** Histories for the rules that random steps rarely or never reach. Each runs on the state machine of a release. */
+/**
+ * Scripted histories for rules that random histories rarely or never reach. Each is recorded by running it on
+ * a release's state machine.
+ */
 import type { CommandBody, ExportLine, FailureCause, SubmitTask } from "../../../src/state-machine/index.ts";
 import { type Machine, putCircuit, putOperation, taskOf } from "../machine.ts";
 import type { Happening } from "./history.ts";
@@ -13,7 +16,7 @@ function fail(machine: Machine, worker_id: string, max: number, cause?: FailureC
   }
 }
 
-/** Imports the lines between a first and a last one. */
+/** Imports `lines`, adding an export's header and end line around them. */
 function imports(machine: Machine, ...lines: readonly object[]): void {
   const export_id = "x";
   const first = { type: "export", v: 1, export_id, cluster_id: "c", applied_index: 9, applied_time: 5 };
@@ -22,7 +25,7 @@ function imports(machine: Machine, ...lines: readonly object[]): void {
     machine.apply({ type: "import-line", export_id, line: nth + 1, item: item as ExportLine });
 }
 
-/** Registers the circuit `c`, and a worker for it that prefetches and reads parents. */
+/** Registers the circuit `c`, and a worker for it that can prefetch tasks and read their parents' results. */
 function join(machine: Machine, worker_id: string, slots = 2): void {
   const put = putCircuit("c");
   machine.apply({ ...put, circuit: { ...put.circuit, max_runtime_ms: 60 * MINUTE } });
@@ -477,7 +480,7 @@ export const SCENES: Readonly<Record<string, (machine: Machine) => readonly Happ
     machine.register("idle", { circuits: ["c"] });
     add(machine, "t");
     fail(machine, "idle", 1, "machine");
-    // A worker prefetches only what idle workers leave over.
+    // Add a filler, because a worker prefetches only if enough tasks remain for idle workers.
     add(machine, "filler", { priority: -100 });
     for (const lease_id of machine.grant("slow", 1)) report(machine, lease_id, "waiting");
     machine.apply({ type: "cancel-task", task_id: "filler" });

@@ -1,4 +1,7 @@
-/** Faults of machines spend no attempts, send a task to other workers, and end it only after a long time. */
+/**
+ * In state machine version 9, a machine fault uses no attempt and sends the task to other workers. It fails
+ * the task only after a long wait.
+ */
 import { describe, expect, test, vi } from "vitest";
 import type { FailLease, TaskView } from "../../../src/state-machine/index.ts";
 import { AVOIDANCE_BYTES_MAX, FAULT_WAIT_MS_DEFAULT } from "../../../src/state-machine/legacy/failures.ts";
@@ -10,7 +13,7 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const MEMORY = { lacks: "memory" } as const;
 
-/** The worker fails the next task after `ms`. False if it gets none. */
+/** Has the worker lease the next task and fail it after `ms`. Returns false if it got no task. */
 function fails(machine: Machine, worker_id: string, more: Partial<FailLease> = {}, ms = 0): boolean {
   const [lease_id] = machine.grant(worker_id, 1, machine.coordinator.workerRecord(worker_id)?.boot_id);
   if (lease_id === undefined) return false;
@@ -42,7 +45,7 @@ const waiting = (machine: Machine) =>
   (machine.coordinator.query({ type: "task", task_id: "t" }) as TaskView).waiting;
 
 test.each(["machine", "transient"] as const)(
-  "the only worker tries a task after %s faults for a day",
+  "a sole worker keeps retrying a task with %s faults for a day",
   (cause) => {
     const machine = withTask("only");
     const began = machine.time;
@@ -65,7 +68,7 @@ test.each(["machine", "transient"] as const)(
   },
 );
 
-test("a task waits for a busy worker for days, and does not end before that one has tried it", () => {
+test("a task waits days for a busy worker, and doesn't fail until that worker has tried it", () => {
   const machine = withTask("small", "large");
   fails(machine, "small");
   machine.pass(72 * HOUR);
@@ -77,11 +80,11 @@ test("a task waits for a busy worker for days, and does not end before that one 
   machine.complete("long.1", "large");
   fails(machine, "large");
   machine.pass(MINUTE);
-  // The small one has not tried it since the wait was over.
+  // The small worker hasn't tried the task since the fault wait elapsed, so it gets one more try.
   expect([fails(machine, "small"), machine.task("t").status]).toEqual([true, "failed"]);
 });
 
-test("workers with ever new ids do not keep a task alive", () => {
+test("a constant supply of new worker IDs doesn't keep a failing task alive", () => {
   const machine = withTask();
   let hours = 0;
   for (; machine.task("t").status === "pending"; hours++) {
@@ -102,7 +105,7 @@ test("workers that have all failed a task take turns", () => {
   expect(order.join("")).toBe("abcabcabc");
 });
 
-test("a task that fails after an hour is tried again at once, and then takes a tenth of the worker's time", () => {
+test("a task that fails after an hour is retried immediately, then limited to a tenth of the worker's time", () => {
   const machine = withTask("only");
   const began = machine.time;
   const starts: number[] = [];
@@ -114,9 +117,9 @@ test("a task that fails after an hour is tried again at once, and then takes a t
   expect(machine.grant("only", 1)).toEqual(["t.5"]);
 });
 
-test("a backlog that fails on a whole fleet takes bounded memory, and still ends", () => {
+test("a backlog that fails on every worker uses bounded memory, and eventually fails", () => {
   const machine = new Machine();
-  // Ids this long let few tasks stand for many.
+  // With IDs this long, a few tasks use as much memory as many ordinary ones.
   const workers = Array.from({ length: 6 }, (_, nth) => `${nth}`.repeat(30_000));
   for (const worker_id of workers) machine.register(worker_id, { slots: 1 });
   for (let nth = 0; nth < 100; nth++) machine.submit({ task_id: `t${nth}` });
@@ -132,7 +135,7 @@ test("a backlog that fails on a whole fleet takes bounded memory, and still ends
   expect(machine.coordinator.counts.tasks.failed).toBe(100);
 });
 
-describe("while a busy worker is awaited", () => {
+describe("while tasks wait for a busy worker,", () => {
   const recoveries: [string, (machine: Machine) => void][] = [
     ["a restart", (machine) => machine.register("small", { boot_id: `boot at ${machine.time}` })],
     [
@@ -144,20 +147,23 @@ describe("while a busy worker is awaited", () => {
     ],
   ];
 
-  test.each(recoveries)("%s gives a worker one more try, but not after a lack of memory", (_, recover) => {
-    const tries = [{}, MEMORY, { error_code: "killed-SIGKILL" }].map((fault) => {
-      const machine = withTask("small", "large");
-      return Array.from({ length: 4 }, () => {
-        const tried = fails(machine, "small", fault);
-        machine.pass(2 * MINUTE);
-        recover(machine);
-        return tried;
-      }).filter(Boolean).length;
-    });
-    expect(tries).toEqual([2, 1, 1]);
-  });
+  test.each(recoveries)(
+    "%s gives the failed worker one more try, unless it ran out of memory",
+    (_, recover) => {
+      const tries = [{}, MEMORY, { error_code: "killed-SIGKILL" }].map((fault) => {
+        const machine = withTask("small", "large");
+        return Array.from({ length: 4 }, () => {
+          const tried = fails(machine, "small", fault);
+          machine.pass(2 * MINUTE);
+          recover(machine);
+          return tried;
+        }).filter(Boolean).length;
+      });
+      expect(tries).toEqual([2, 1, 1]);
+    },
+  );
 
-  test("a worker repeats none of 1,500 tasks, and asking for more looks at none of them", () => {
+  test("a worker retries none of the 1,500 that it failed, and its pulls don't scan them", () => {
     const machine = withTask("small", "large");
     for (let nth = 1; nth < 1_500; nth++) machine.submit({ task_id: `t${nth}` });
     let tries = 0;
@@ -173,7 +179,7 @@ describe("while a busy worker is awaited", () => {
   });
 });
 
-describe("a result that waited offline", () => {
+describe("a late result from a worker that was offline", () => {
   function failedMeanwhile(): Machine {
     const machine = withTask("away", "small");
     for (let nth = 0; nth < 100; nth++, machine.pass(2 * MINUTE)) {
@@ -191,7 +197,7 @@ describe("a result that waited offline", () => {
   const leaseOf = (machine: Machine) =>
     machine.task("t").attempts.find(({ outcome }) => outcome === "worker-lost")?.lease_id ?? "";
 
-  test("completes a task that has failed on another worker, whose retention then counts from the new end", () => {
+  test("completes a task that has since failed, and restarts its retention period", () => {
     const machine = failedMeanwhile();
     machine.pass(HOUR);
     expect(machine.complete(leaseOf(machine), "away")).toMatchObject({
@@ -206,7 +212,7 @@ describe("a result that waited offline", () => {
     expect(kept).toEqual(["completed", undefined]);
   });
 
-  test("is refused if the content was submitted anew", () => {
+  test("is rejected if the same content has been resubmitted", () => {
     const machine = failedMeanwhile();
     machine.submit({ task_id: "u", content_hash: "content of t" });
     expect(machine.complete(leaseOf(machine), "away")).toMatchObject({ code: "lease-superseded" });
@@ -214,7 +220,7 @@ describe("a result that waited offline", () => {
 });
 
 describe("the last round", () => {
-  test("ends although short-lived machines keep joining a permanent one", () => {
+  test("finishes even if short-lived workers keep joining", () => {
     const machine = withTask("permanent");
     fails(machine, "permanent", MEMORY);
     machine.register("spot-0", { slots: 1 });
@@ -229,7 +235,7 @@ describe("the last round", () => {
     expect(machine.task("t").error).toMatch(/^no-capable-worker/);
   });
 
-  test("waits for a busy worker, however many join after the wait", () => {
+  test("waits for a busy worker, no matter how many workers join after it starts", () => {
     const machine = withTask("large", "small");
     const fault = { ...MEMORY, fault_wait_ms: 10 * MINUTE };
     fails(machine, "small", fault);
@@ -239,7 +245,7 @@ describe("the last round", () => {
     expect(machine.task("t").status).toBe("pending");
   });
 
-  test("ends with more working machines than a task remembers", () => {
+  test("finishes even with more workers than a task can track", () => {
     const machine = new Machine();
     const ids = Array.from({ length: 129 }, (_, nth) => `w${1000 + nth}`);
     for (const worker_id of ids) machine.register(worker_id, { slots: 1, circuits: ["merkle", "other"] });
@@ -255,7 +261,7 @@ describe("the last round", () => {
   });
 });
 
-test("a worker rests only for its own tries, and leaves the task to none that rests", () => {
+test("a worker's backoff depends only on its own tries, and it doesn't defer to a worker that is backing off", () => {
   const machine = withTask("small");
   for (const _ of [1, 2]) {
     machine.pass(MINUTE);
@@ -269,7 +275,7 @@ test("a worker rests only for its own tries, and leaves the task to none that re
   }
 });
 
-test("a transient failure does not hand the last attempt back to the machine that spent all others", () => {
+test("a transient failure doesn't return the last attempt to the worker that used all the others", () => {
   const machine = new Machine();
   for (const worker_id of ["broken", "healthy"]) machine.register(worker_id, { slots: 1 });
   machine.submit({ task_id: "long" });
@@ -288,7 +294,7 @@ test("a transient failure does not hand the last attempt back to the machine tha
   }
 });
 
-test("a last attempt does not wait for a machine that rests after its faults", () => {
+test("the last attempt isn't reserved for a worker that is backing off after machine faults", () => {
   const machine = new Machine();
   machine.register("faulty", { slots: 1 });
   machine.submit({ task_id: "t", max_attempts: 2 });
@@ -303,7 +309,7 @@ test("a last attempt does not wait for a machine that rests after its faults", (
   expect(machine.grant("healthy", 1)).toEqual(["t.4"]);
 });
 
-test("the rest of one worker does not move a task behind later ones for the others", () => {
+test("one worker's backoff doesn't change the task's queue position for other workers", () => {
   const machine = withTask("small");
   for (const _ of [1, 2]) {
     machine.pass(MINUTE);
@@ -334,7 +340,7 @@ test("a bulk change ends early if faults have left its tasks with many long erro
   expect(JSON.stringify(cancelled).length / CHANGED_STATEMENT_BYTES).toBeCloseTo(1, 0);
 });
 
-test("the wait in a rejection changes nothing, because replicas of release 0.3.0 do not read it", () => {
+test("fault_wait_ms in a proof rejection is ignored, because 0.3.0 replicas don't read it", () => {
   const [released, newer] = [{}, { fault_wait_ms: MINUTE }].map((wait) => {
     const machine = new Machine();
     machine.register("w");

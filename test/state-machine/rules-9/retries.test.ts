@@ -1,4 +1,4 @@
-/** Which worker gets a task that has failed. */
+/** Tests which worker gets to retry a failed task in state machine version 9. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { AWAITS_IDLE_MS } from "../../../src/state-machine/legacy/failures.ts";
 import { MachineOfRules9 as Machine } from "../machine.ts";
@@ -70,14 +70,14 @@ describe("a retry", () => {
       }
     });
 
-    test("waits for the other one, so that a broken worker cannot end the task", () => {
+    test("waits for the busy worker, so that a broken one can't fail the task", () => {
       machine.pass(48 * 3_600_000);
       expect(machine.grant("broken", 1)).toEqual([]);
       const next = machine.complete("long.1", "busy", { next_max: 1 });
       expect(next).toMatchObject({ leases: [{ lease_id: "a.3" }] });
     });
 
-    test("goes to no second worker whose last task has failed", () => {
+    test("isn't given to another worker whose last task failed", () => {
       machine.register("broken too");
       machine.submit({ task_id: "b", priority: 9, max_attempts: 1 });
       machine.fail(machine.grant("broken too", 1)[0] ?? "", "broken too");
@@ -86,7 +86,7 @@ describe("a retry", () => {
       expect(machine.grant("new", 1)).toEqual(["a.3"]);
     });
 
-    test("does not delay new tasks, also if there are hundreds like it", () => {
+    test("doesn't delay new tasks, even if there are hundreds like it", () => {
       machine.register("broken", { slots: 500 });
       const task_ids = Array.from({ length: 500 }, (_, nth) => `bad-${nth}`);
       for (const task_id of task_ids) machine.submit({ task_id, max_attempts: 2 });
@@ -121,12 +121,12 @@ describe("a retry", () => {
       expect(machine.grant("broken", 1)).toEqual(["urgent.2"]);
     });
 
-    test("goes to the same worker at once if a client asks for it", () => {
+    test("goes to the same worker immediately after a manual retry", () => {
       machine.apply({ type: "retry-task", task_id: "a" });
       expect(machine.grant("broken", 1)).toEqual(["a.3"]);
     });
 
-    test("goes to the same worker as soon as the other one is silent", () => {
+    test("goes to the same worker as soon as the other one is unresponsive", () => {
       const set = (state: "suspect" | "active") =>
         machine.apply({ type: "set-worker-state", worker_id: "busy", boot_id: "boot-1", state });
       set("suspect");

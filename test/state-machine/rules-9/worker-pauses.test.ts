@@ -10,7 +10,7 @@ function submit(machine: Machine, count: number, name = "t"): void {
   for (let at = 0; at < count; at++) machine.submit({ task_id: `${name}${at}` });
 }
 
-/** Fails all that a worker is given, for so long; how many leases that were. */
+/** Fails every task that the worker receives for `ms`, and returns the number of failures. */
 function failAll(machine: Machine, worker_id: string, ms: number): number {
   let failed = 0;
   for (const until = machine.time + ms; machine.time < until; machine.pass(100))
@@ -47,7 +47,7 @@ describe("a prover that fails everything", () => {
     expect(machine.coordinator.counts.tasks).toMatchObject({ completed: 500, failed: 0 });
   });
 
-  test("is shown with the reason and in the events, and paused for longer each time", () => {
+  test("is reported as failing, emits events, and is paused for longer each time", () => {
     const machine = new Machine();
     machine.register("broken", { slots: 1 });
     submit(machine, 700);
@@ -94,7 +94,7 @@ describe("a prover that fails everything", () => {
     }
   });
 
-  test("gets one task for each pause, also if it has many slots", () => {
+  test("gets one task per cooldown, even if it has many slots", () => {
     const machine = new Machine();
     machine.register("broken", { slots: 100 });
     submit(machine, 200);
@@ -107,7 +107,7 @@ describe("a prover that fails everything", () => {
   });
 });
 
-describe("tasks that no prover can do", () => {
+describe("tasks that fail on every prover", () => {
   test("do not block the only worker for long", () => {
     const machine = new Machine();
     machine.register("only", { slots: 2 });
@@ -123,7 +123,7 @@ describe("tasks that no prover can do", () => {
     expect(machine.time - began).toBeLessThan(60 * MINUTE_MS);
   });
 
-  test("pause no worker for more than a second by their retries", () => {
+  test("don't pause a worker for more than a second through their retries", () => {
     const machine = new Machine();
     machine.register("only", { slots: 1 });
     machine.submit({ task_id: "hopeless", max_attempts: 30 });
