@@ -1,14 +1,14 @@
-/** Bootstrap of a group on real disks. Its decisions are tested in test/replica/bootstrap.test.ts. */
+/** Tests cluster bootstrap with real storage. test/replica/bootstrap.test.ts covers the decision logic. */
 import { describe, expect, test } from "vitest";
 import type { Founding } from "../../src/replica/bootstrap.ts";
 import { eventKinds, foundings, write } from "./founding.ts";
 import { allHealthy, event, eventually, ready, startCluster } from "./harness.ts";
 
 describe.concurrent("bootstrap", () => {
-  test("waits for a replica that does not respond, names it, and accepts no writes", async (context) => {
+  test("waits for an unresponsive replica, reports its name, and rejects writes in the meantime", async (context) => {
     const cluster = await startCluster();
     context.onTestFinished(() => cluster.stop());
-    // Before the first request to the router.
+    // Stop the replica before the router receives its first request.
     await cluster.call("coordinator-3", "/fault", { action: "stop" });
     const first = await eventually("coordinator-1 says for whom it waits", async () => {
       const { body } = await cluster.json("/replicas/coordinator-1/health");
@@ -36,7 +36,7 @@ describe.concurrent("bootstrap", () => {
     expect(await write(cluster, "Founded")).toBe(1);
   });
 
-  test("founds one group if all replicas start at the same time", async (context) => {
+  test("creates only one cluster if all replicas start at the same time", async (context) => {
     const cluster = await startCluster();
     context.onTestFinished(() => cluster.stop());
     const asked = cluster.names.flatMap((name) => [name, name, name]);
@@ -50,14 +50,16 @@ describe.concurrent("bootstrap", () => {
     expect(joined).toHaveLength(2);
   });
 
-  test("completes although all processes are killed during it", async (context) => {
+  test("completes even if all processes are killed partway through", async (context) => {
     const cluster = await startCluster();
     context.onTestFinished(() => cluster.stop());
     await Promise.all(cluster.names.map((name) => cluster.call(name, "/observe", { what: "leadership" })));
     for (let crash = 0; crash < 3; crash++) await cluster.restart();
     await ready(cluster);
     await allHealthy(cluster);
-    // A kill can lose the founder's log line, or a founding that it has logged but not yet stored. Others join only a stored one.
+    // The bootstrapping replica's output is unreliable here: a kill can lose its log line, or a cluster ID
+    // that it had logged but not yet stored. The other replicas only ever join under a stored ID, so check
+    // their output.
     const joined = cluster.logs.flatMap((line) => /: joined founding_id=(\S+)/.exec(line)?.[1] ?? []);
     const hellos = await Promise.all(cluster.names.map((name) => cluster.call(name, "/peer/hello", {})));
     const stored = hellos.map(({ founding }) => (founding as Founding).founding_id);

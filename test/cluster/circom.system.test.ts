@@ -1,4 +1,7 @@
-/** Circuits from their files to a verified proof: `circuits add`, the client, a cluster and a pool, with snarkjs as the oracle. */
+/**
+ * End-to-end tests that take circom circuits from their files to a verified proof, using `circuits add`, the
+ * client, a cluster and a pool. snarkjs is the oracle.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,7 +27,7 @@ import { type FileServer, startFileServer } from "../worker-sim/artifacts/file-s
 import { startSnarkjs } from "../worker-sim/snarkjs.ts";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 
-/** For each circuit and scheme. */
+/** The number of random inputs to try for each circuit and scheme. */
 const SEEDS = Number(process.env.SEEDS ?? 2);
 const PROTOCOLS = { groth16, plonk, fflonk };
 
@@ -104,7 +107,7 @@ afterAll(async () => {
 });
 
 test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
-  "$name completes with the signals of snarkjs for random spellings, and snarkjs verifies the proof",
+  "$name produces the same signals as snarkjs for randomly formatted inputs, and snarkjs verifies the proof",
   async ({ circuit, scheme, name, index }) => {
     const { wasm, zkey } = circuitFiles(circuit, scheme);
     const { fullProve, verify } = PROTOCOLS[scheme.protocol];
@@ -118,7 +121,7 @@ test.each(withSchemes(SHAPES).map((row, index) => ({ ...row, index })))(
   },
 );
 
-describe("an input means what it means to circom", () => {
+describe("inputs are interpreted the same way as in circom", () => {
   const minus3 = FIELD_ORDER - 3n;
   test.each<[string, object, readonly (number | bigint)[]]>([
     ["mul", caseInput("mul-negative.json"), [minus3, minus3]],
@@ -155,7 +158,7 @@ describe("an input means what it means to circom", () => {
     });
   });
 
-  test("a public input above the field is reduced with a warning, in a batch too", async () => {
+  test("a public input above the field order is reduced with a warning, including in a batch", async () => {
     const input = { p: 2n ** 256n - 1n, s: 1 };
     const warnings = [expect.stringMatching(/^input\.p .* reduced/)];
     const answer = await client.tasks.submit("mul", { input });
@@ -183,12 +186,12 @@ describe("an input means what it means to circom", () => {
   });
 });
 
-describe("an error names the signal and no private value", () => {
+describe("errors identify the signal without revealing private values", () => {
   test.each([
     ['{"p":"ff00112233","s":1}', "input.p is not an integer"],
     ['{"p":1,"s":1234567890011223344}', "input.s has a value that is 2^53 or larger"],
     ['{"p":1,"s":x00112233}', "not valid JSON"],
-  ])("%s is refused", async (input, message) => {
+  ])("rejects %s", async (input, message) => {
     const response = await fetch(`${cluster.url}/api/v1/tasks/mul`, {
       method: "POST",
       body: `{"input":${input}}`,
@@ -206,7 +209,7 @@ describe("an error names the signal and no private value", () => {
     [{ p: 1, t: secret }, {}, /has no input "t"/],
     [{ p: 1 }, {}, /missing "s"/],
     [{ p: 1, s: secret }, { expect: { o: 5 } }, /public signal o differs from/],
-  ])("%j %j fails in its first attempt", async (input, more, message) => {
+  ])("input %j with options %j fails on the first attempt", async (input, more, message) => {
     const task = await prove("mul", input, more);
     expect(task).toMatchObject({ status: "failed", attempt: 1, error: expect.stringMatching(message) });
     expect(JSON.stringify([task, log])).not.toMatch(new RegExp(`${secret}|00112233`));
@@ -241,7 +244,7 @@ describe("circuits add", () => {
       ["--public", "p", "--try", caseFile("mul-boolean.json")],
       "different builds",
     ],
-  ])("refuses %s, and the name stays free", async (_, files, flags, message) => {
+  ])("rejects %s without registering the circuit", async (_, files, flags, message) => {
     await expect(add("free", files, ...flags)).rejects.toThrow(message);
     expect((await cluster.json("/api/v1/circuits/free")).status).toBe(404);
   });

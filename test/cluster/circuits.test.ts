@@ -1,6 +1,7 @@
 /**
- * Every circuit from submission to a proof that snarkjs verifies with the published key, and every kind of wrong proof
- * refused with 422. There is one real proof for each circuit, and the forged proofs are made from it.
+ * Tests each built-in circuit from submission to a proof that snarkjs verifies with the published key, and
+ * checks that every kind of invalid proof is rejected with 422. We generate one real proof per circuit and
+ * derive the forgeries from it.
  */
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -29,7 +30,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** A fresh task of this circuit, and the lease of it. */
+/** Submits a new task for the circuit and leases it. */
 async function lease(circuit: string, input: object = sampleOf(circuit)): Promise<LeaseOffer> {
   const submission = { ...input, max_attempts: 1 };
   const { status, body, text } = await cluster.post(`/api/v1/tasks/${circuit}`, submission);
@@ -53,7 +54,7 @@ describe.each([...circuits.values()].map((circuit) => [circuit.name, circuit] as
       proved = await prove(prover, offer);
     });
 
-    test("is described with its verifying key, its statement and the schema of its input", async () => {
+    test("publishes its verifying key, statement and input schema", async () => {
       const { status, body } = await cluster.json<BuiltInCircuit & { verifying_key: unknown }>(
         `/api/v1/circuits/${name}`,
       );
@@ -107,7 +108,7 @@ describe.each([...circuits.values()].map((circuit) => [circuit.name, circuit] as
       }
     });
 
-    test("refuses every kind of wrong proof for a task with 422, which spends the attempt", async () => {
+    test("rejects every kind of invalid proof with 422, and counts the attempt", async () => {
       const { proof } = proved as unknown as { readonly proof: SnarkjsProof };
       const kinds = [
         "another task's proof and signals",
@@ -143,7 +144,7 @@ test("GET /api/v1/circuits lists all circuits without their keys", async () => {
   for (const circuit of body.items) expect(circuit).not.toHaveProperty("verifying_key");
 });
 
-test("an input for which no proof exists is 400, and the log does not grow", async () => {
+test("an unprovable input returns 400 without appending to the log", async () => {
   const before = (await cluster.json("/status")).body.last_log_index;
   for (const [circuit, field, change] of [
     ["credential", "signature", { value: "22" }],
@@ -160,13 +161,13 @@ test("an input for which no proof exists is 400, and the log does not grow", asy
   expect((await cluster.json("/status")).body.last_log_index).toBe(before);
 });
 
-test("an unknown circuit is 404 on every route", async () => {
+test("every route returns 404 for an unknown circuit", async () => {
   const check = { circuit: "sudoku", proof: {}, public_inputs: [] };
   for (const reply of [
     await cluster.json("/api/v1/circuits/sudoku"),
     await cluster.post("/api/v1/tasks/sudoku", {}),
     await cluster.post("/api/v1/proofs/verify", check),
-    // Only where BENCH is on.
+    // The noop circuit exists only when BENCH is on.
     await cluster.json("/api/v1/circuits/noop"),
     await cluster.post("/api/v1/tasks/noop", { data: "1" }),
     await cluster.post("/api/v1/proofs/verify", { ...check, circuit: "noop" }),
@@ -175,7 +176,7 @@ test("an unknown circuit is 404 on every route", async () => {
   }
 });
 
-test("no log line contains a secret input", () => {
+test("no log line contains a private input", () => {
   expect(cluster.logs.length).toBeGreaterThan(20);
   // Salts, preimages and blindings are 248-bit decimals: nothing that long belongs in a log.
   expect(cluster.logs.filter((line) => /\d{40}/.test(line))).toEqual([]);
@@ -189,7 +190,7 @@ describe("with BENCH=on", () => {
   });
   afterAll(() => bench.stop());
 
-  test("the circuit noop accepts only the empty proof", async () => {
+  test("the noop circuit accepts only the empty proof", async () => {
     const pool = new TestProver(bench, "w");
     expect((await pool.register({ circuits: prover.circuits })).body.circuits).toContain("noop");
     for (const data of ["1", "2"]) {

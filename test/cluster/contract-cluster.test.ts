@@ -1,7 +1,7 @@
 /**
- * The part of the HTTP contract about the group itself: members, leadership and status. Clients write all the time; at
- * the end every replica has all acknowledged writes, once each and in the same order. How long writes are delayed is
- * measured with virtual time in test/replica/membership.test.ts.
+ * HTTP contract tests for membership, leadership and status. Clients write continuously, and every replica
+ * must end up with each acknowledged write exactly once, in the same order. test/replica/membership.test.ts
+ * uses virtual time to measure how long writes are delayed.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ClusterView } from "../../src/api/members.ts";
@@ -21,7 +21,7 @@ const FIVE = ["coordinator-1", "coordinator-2", "coordinator-3", "coordinator-4"
 
 let cluster: Cluster;
 let load: Load;
-/** So few log entries are kept that a new member needs a snapshot. */
+/** Keeps the log short enough that a new member needs a snapshot. */
 const SHORT_LOG = { CHECKPOINT_ENTRIES: "100", LOG_TAIL_ENTRIES: "20" };
 const REGIONS = ["weur", "eeur", "wnam"];
 beforeAll(async () => {
@@ -34,16 +34,19 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-/** Longer than any write takes without a disturbance. */
+/** An upper bound on how long a write takes in a healthy cluster. */
 const LONG_MS = 2_000;
 
-/** Clients that write without a pause, each event under a key of its own. */
+/** Background clients that write events continuously, each with a unique idempotency key. */
 class Load {
   readonly acknowledged: { readonly key: string; readonly seq: number }[] = [];
   #going = true;
   readonly #writers: readonly Promise<void>[];
 
-  /** @param name keys of different loads must differ: a key that was used before only repeats an answer */
+  /**
+   * @param name The prefix of the idempotency keys. It must be unique, because a reused key only replays the
+   *   earlier response.
+   */
   constructor(name: string) {
     this.#writers = Array.from({ length: 3 }, (_, writer) => this.#write(`${name}${writer}`));
   }
@@ -61,7 +64,7 @@ class Load {
     const [before, began] = [this.acknowledged.length, performance.now()];
     await work();
     const written = this.acknowledged.length;
-    // Work that is as fast as a write may fall between two writes.
+    // If `work` was quick, it may have started and finished between two writes.
     if (performance.now() - began > LONG_MS) expect(written).toBeGreaterThan(before);
     await eventually("writes go on", async () => this.acknowledged.length > written + 3);
   }
@@ -97,7 +100,7 @@ async function promote(node_id: string): Promise<void> {
   expect(answer).toMatchObject({ node_id, log_index: expect.any(Number) });
 }
 
-/** Repeats a removal that is refused for now, as the contract tells operators to. */
+/** Removes a member, retrying on a retryable 409 as the API tells operators to. */
 async function remove(node_id: string): Promise<void> {
   const answer = await eventually(`${node_id} is removed`, async () => {
     const { status, body, text } = await cluster.json(`${MEMBERS}/${node_id}`, { method: "DELETE" });
@@ -146,7 +149,7 @@ async function expectNothingLost(replicas: readonly string[]): Promise<void> {
 }
 
 describe("health and status", () => {
-  test("GET / names the service, /livez says that it runs, /readyz that a write could commit now", async () => {
+  test("GET / identifies the service, /livez reports liveness, and /readyz reports that writes can commit", async () => {
     const root = await cluster.json("/");
     expect([root.status, root.body]).toEqual([
       200,
@@ -163,7 +166,7 @@ describe("health and status", () => {
     }
   });
 
-  test("GET /ready, the path of the replaced gateway, responds like GET /readyz", async () => {
+  test("GET /ready, the old gateway's path, is an alias of GET /readyz", async () => {
     const [ready, readyz] = await Promise.all(
       ["/ready", "/readyz"].map((path) => healthyAnswer(cluster, path)),
     );
@@ -248,7 +251,7 @@ describe("GET /api/v1/cluster", () => {
     }
   });
 
-  test("at a follower shows only what it knows: its leader and itself", async () => {
+  test("on a follower, shows details only for that follower and its leader", async () => {
     const leads = await leader();
     const [own = "", other = ""] = cluster.names.filter((name) => name !== leads);
     const view = await overview(`/replicas/${own}`);
@@ -261,7 +264,7 @@ describe("GET /api/v1/cluster", () => {
 });
 
 describe("POST /api/v1/cluster/members and POST …/{id}/promote", () => {
-  test("grow the group from three to five under load, and warn about an even number of voters", async () => {
+  test("grow the cluster from three replicas to five under load, and warn about an even number of voters", async () => {
     await load.during(async () => {
       await add("coordinator-4", { location_hint: "apac" });
       const learner = await cluster.json("/replicas/coordinator-4/health");
@@ -291,7 +294,7 @@ describe("POST /api/v1/cluster/members and POST …/{id}/promote", () => {
 });
 
 describe("invalid members", () => {
-  test("are 400 for an invalid name, 404 to promote and 409 to add a second time", async () => {
+  test("return 400 for an invalid name, 404 when promoting an unknown member, and 409 when adding a duplicate", async () => {
     for (const body of [{ node_id: "elsewhere" }, {}, { node_id: "coordinator-6", location_hint: "moon" }]) {
       const { status, body: answer } = await cluster.post(MEMBERS, body);
       expect([status, answer.code], JSON.stringify(body)).toEqual([400, "invalid-request"]);
@@ -330,7 +333,7 @@ describe("POST /api/v1/cluster/checkpoint", () => {
     }
   });
 
-  test("at one replica makes only that replica write a checkpoint; a stopped one responds that it is stopped", async () => {
+  test("checkpoints only the addressed replica, and reports a stopped replica as stopped", async () => {
     const leads = await leader();
     const [name = ""] = FIVE.filter((each) => each !== leads);
     const own = await cluster.post<Checkpoints>(`/replicas/${name}${path}`, {});
@@ -349,7 +352,7 @@ describe("POST /api/v1/cluster/checkpoint", () => {
 });
 
 describe("POST /api/v1/cluster/leader/transfer", () => {
-  test("makes the named member the leader, or without a name the member with the longest log", async () => {
+  test("transfers leadership to the given member, or by default to the one with the longest log", async () => {
     const before = await leader();
     const [to = ""] = FIVE.filter((name) => name !== before);
     await load.during(async () => {
@@ -365,7 +368,7 @@ describe("POST /api/v1/cluster/leader/transfer", () => {
     expect((await overview()).leader).toBe(unnamed.body.leader);
   });
 
-  test("is 404 for a replica that is not a member and 400 for an invalid name", async () => {
+  test("returns 404 for a non-member and 400 for an invalid name", async () => {
     const unknown = await cluster.post("/api/v1/cluster/leader/transfer", { to: "coordinator-9" });
     expect([unknown.status, unknown.body.code]).toEqual([404, "member-unknown"]);
     const invalid = await cluster.post("/api/v1/cluster/leader/transfer", { to: 9 });
@@ -376,7 +379,7 @@ describe("POST /api/v1/cluster/leader/transfer", () => {
 describe("DELETE /api/v1/cluster/members/{id}", () => {
   let left: readonly string[];
 
-  test("shrinks the group from five to three under load, and the leader can be one of those removed", async () => {
+  test("shrinks the cluster from five replicas to three under load, including removing the leader", async () => {
     const leads = await leader();
     const [follower = ""] = FIVE.filter((name) => name !== leads);
     left = FIVE.filter((name) => name !== leads && name !== follower);
@@ -395,7 +398,7 @@ describe("DELETE /api/v1/cluster/members/{id}", () => {
     }
   });
 
-  test("responds to a repeat with the same log entry, and with 404 for a replica that was never a member", async () => {
+  test("returns the same log index on a retry, and 404 for a replica that was never a member", async () => {
     const [gone = ""] = FIVE.filter((name) => !left.includes(name));
     const first = await cluster.json(`${MEMBERS}/${gone}`, { method: "DELETE" });
     const second = await cluster.json(`${MEMBERS}/${gone}`, { method: "DELETE" });
@@ -406,7 +409,7 @@ describe("DELETE /api/v1/cluster/members/{id}", () => {
     }
   });
 
-  test("is 409 removal-unsafe and removes nothing while the remaining members have no reachable majority", async () => {
+  test("returns 409 removal-unsafe if the remaining members couldn't reach quorum", async () => {
     const leads = await leader();
     const [lost = "", other = ""] = left.filter((name) => name !== leads);
     await cluster.fault(lost, "isolate");
@@ -428,7 +431,7 @@ describe("DELETE /api/v1/cluster/members/{id}", () => {
     expect(await names()).toEqual(left);
   });
 
-  test("adds a removed replica again as a learner without data", async () => {
+  test("a removed replica can rejoin as an empty learner", async () => {
     const [gone = ""] = FIVE.filter((name) => !left.includes(name));
     await add(gone);
     await cluster.fault(gone, "isolate");
@@ -471,7 +474,7 @@ describe("POST /api/v1/faults/{replica} degrade", () => {
     await expectNothingLost([late]);
   });
 
-  test("is 400 for an invalid loss rate or delay", async () => {
+  test("returns 400 for an invalid drop rate or delay", async () => {
     for (const wrong of [{ drop_rate: 1.5 }, { delay_ms: -1 }]) {
       const { status } = await cluster.post("/api/v1/faults/coordinator-1", { action: "degrade", ...wrong });
       expect(status).toBe(400);

@@ -1,6 +1,6 @@
 /**
- * The conventions of the HTTP contract that hold for every route, on real workerd. Other tests cover roles
- * (authentication.test.ts), a group without a quorum (no-quorum.test.ts), internal routes (internal-routes.test.ts) and
+ * Tests the HTTP conventions that apply to every route, on real workerd. Other files cover roles
+ * (authentication.test.ts), loss of quorum (no-quorum.test.ts), internal routes (internal-routes.test.ts) and
  * rate limits (test/router/rate-limit.cluster.test.ts).
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 describe("every response", () => {
-  it("contains the client's request id in header and body, also for errors", async () => {
+  it("echoes the client's request ID in the header and body, even for errors", async () => {
     for (const [path, status] of [
       ["/", 200],
       ["/nowhere", 404],
@@ -62,7 +62,7 @@ describe("every response", () => {
 
   it("writes one log line, which contains neither body nor parameters", async () => {
     await cluster.json("/api/v1/tasks?limit=3", { headers: { "x-request-id": "logged-1" } });
-    // It comes another way than the response, and may come later.
+    // The log line travels separately from the response, so it may arrive later.
     const line = await eventually("the line", async () =>
       cluster.logs.find((each) => each.includes("request_id=logged-1") && each.includes("replica=router")),
     );
@@ -80,13 +80,13 @@ describe("a path or method that does not exist", () => {
     "/replicas",
     "/replicas/coordinator-1/nothing",
     "/replicas/coordinator-1/replicas/coordinator-2/health",
-  ])("%s is 404 in the shape of every error", async (path) => {
+  ])("%s returns 404 in the standard error format", async (path) => {
     const reply = await cluster.json<ProblemBody>(path);
     expectProblem(reply, 404, "not-found");
     expect(reply.body.instance).toBe(path);
   });
 
-  it("a missing task, worker or circuit is 404 with a specific code", async () => {
+  it("a missing task, worker or circuit returns 404 with a specific code", async () => {
     const unknown = "00000000-0000-4000-8000-000000000000";
     expectProblem(await cluster.json("/replicas/coordinator-9/health"), 404, "replica-unknown");
     const missing = await cluster.json<ProblemBody>(`/api/v1/tasks/${unknown}`);
@@ -104,14 +104,14 @@ describe("a path or method that does not exist", () => {
     ["/api/v1/tasks/%00", "/task_id"],
     ["/api/v1/workers/no%20body", "/worker_id"],
     ["/api/v1/operations/-x", "/operation_id"],
-  ])("GET %s, whose id cannot be one, is 400 and names it", async (path, pointer) => {
+  ])("GET %s returns 400 and identifies the malformed ID", async (path, pointer) => {
     const reply = await cluster.json<ProblemBody>(path);
     expectProblem(reply, 400, "invalid-request");
     expect(reply.body.detail).toMatch(new RegExp(`^${pointer.slice(1)} must be `));
     expect(reply.body.errors).toEqual([{ pointer, detail: reply.body.detail }]);
   });
 
-  it("a path with invalid percent-encoding is 400", async () => {
+  it("a path with invalid percent-encoding returns 400", async () => {
     expectProblem(await cluster.json("/api/v1/tasks/%ff"), 400, "invalid-request");
   });
 
@@ -121,7 +121,7 @@ describe("a path or method that does not exist", () => {
     ["GET", "/api/v1/leases/a/complete", ["POST"]],
     ["POST", "/health", ["GET", "HEAD"]],
     ["DELETE", "/replicas/coordinator-2/events", ["GET", "HEAD", "POST"]],
-  ])("%s %s is 405 and says in Allow what there is", async (method, path, allowed) => {
+  ])("%s %s returns 405 and lists the supported methods in Allow", async (method, path, allowed) => {
     const reply = await cluster.json<ProblemBody>(path, { method });
     expectProblem(reply, 405, "method-not-allowed");
     expect(reply.headers.get("allow")?.split(", ").sort()).toEqual(allowed);
@@ -147,7 +147,7 @@ describe("every read", () => {
     "/api/v1/cluster/export",
   ];
 
-  it("is served by any replica from its own state, and names the last log entry in that state", async () => {
+  it("can be served by any replica, and reports that replica's applied index", async () => {
     const task_id = await submitTask(cluster);
     const worker = { worker_id: "reader", boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
     expect((await cluster.post("/api/v1/workers", worker)).status).toBe(201);
@@ -160,7 +160,7 @@ describe("every read", () => {
           await response.text();
           const index = Number(response.headers.get("x-raft-applied-index"));
           expect([prefix, path, query, response.status]).toEqual([prefix, path, query, 200]);
-          // What a replica holds may be old; what was acknowledged is in every other answer.
+          // A stale read may lag behind. Every other read must include all acknowledged writes.
           if (query.endsWith("stale")) expect(index).toBeGreaterThan(0);
           else expect(index).toBeGreaterThanOrEqual(Number(body.log_index));
         }
@@ -168,7 +168,7 @@ describe("every read", () => {
     }
   });
 
-  it("is 400 with an unknown consistency", async () => {
+  it("returns 400 for an unknown consistency level", async () => {
     for (const path of PATHS.map((each) => each.replace("TASK", crypto.randomUUID()))) {
       const reply = await cluster.json<ProblemBody>(`${path}?consistency=eventual`);
       expect([path, reply.status, reply.body.detail]).toEqual([
@@ -180,7 +180,7 @@ describe("every read", () => {
   });
 });
 
-describe("a long poll and a list", () => {
+describe("long polling and pagination", () => {
   it.each([
     "/api/v1/tasks/00000000-0000-4000-8000-000000000000?wait=26",
     "/api/v1/tasks/00000000-0000-4000-8000-000000000000?wait=-1",
@@ -194,7 +194,7 @@ describe("a long poll and a list", () => {
     "/api/v1/workers?cursor=",
     "/api/v1/operations?limit=501",
     "/events?limit=0",
-  ])("GET %s is 400 and names the parameter", async (path) => {
+  ])("GET %s returns 400 and identifies the invalid parameter", async (path) => {
     const reply = await cluster.json<ProblemBody>(path);
     expectProblem(reply, 400, "invalid-request");
     const name = /(wait|limit|cursor)=/.exec(path)?.[1];
@@ -203,7 +203,7 @@ describe("a long poll and a list", () => {
     ]);
   });
 
-  it("ends after the time in the query or in the Prefer header", async () => {
+  it("a long poll times out as specified in the query or the Prefer header", async () => {
     const task_id = await submitTask(cluster);
     for (const [query, headers] of [
       ["?wait=0.3", {}],
@@ -218,7 +218,7 @@ describe("a long poll and a list", () => {
   });
 });
 
-describe("a body", () => {
+describe("a request body", () => {
   it("is parsed as JSON with any content type", async () => {
     for (const type of ["text/plain", "application/x-www-form-urlencoded", "nonsense"]) {
       const { status } = await cluster.post(
@@ -237,14 +237,14 @@ describe("a body", () => {
     ["null", "the body must be an object"],
     ['"x"', "the body must be an object"],
     ['{"leaves":["01"]}x', "the body is not valid JSON"],
-  ])("that is %j is 400 with a sentence", async (body, sentence) => {
+  ])("of %j returns 400 with an explanation", async (body, sentence) => {
     const answer = await cluster.post("/api/v1/tasks/merkle", body);
     expect(answer.status).toBe(400);
     expect(answer.body.error).toContain(sentence);
     expect(answer.body.success).toBe(false);
   });
 
-  it("with invalid UTF-8 is 400", async () => {
+  it("with invalid UTF-8 returns 400", async () => {
     const { status } = await cluster.json("/events", {
       method: "POST",
       body: new Uint8Array([0x7b, 0xff, 0x7d]),
@@ -252,7 +252,7 @@ describe("a body", () => {
     expect(status).toBe(400);
   });
 
-  it("above the limit is 413, with and without Content-Length", async () => {
+  it("over the size limit returns 413, with or without Content-Length", async () => {
     const big = JSON.stringify({ leaves: ["01"], padding: "x".repeat(1_100_000) });
     const huge = JSON.stringify({ worker_id: "w", proof: "x".repeat(5_300_000), public_inputs: [] });
     const small = JSON.stringify({ worker_id: "w", boot_id: "b", padding: "x".repeat(300_000) });
@@ -282,7 +282,7 @@ describe("a body", () => {
 });
 
 describe("GET /openapi.json and GET /docs", () => {
-  it("is served, and 304 for a client that has the current version", async () => {
+  it("serves the spec, or 304 if the client's ETag is current", async () => {
     const first = await cluster.fetch("/openapi.json");
     expect([first.status, first.headers.get("content-type")]).toEqual([200, "application/json"]);
     const { openapi, paths } = (await first.json()) as { openapi: string; paths: Record<string, unknown> };
@@ -296,7 +296,7 @@ describe("GET /openapi.json and GET /docs", () => {
     expect(stale.status).toBe(200);
   });
 
-  it("has a page that loads nothing from other hosts", async () => {
+  it("serves a docs page that loads nothing from other hosts", async () => {
     for (const prefix of ["", "/replicas/coordinator-2"]) {
       const page = await cluster.fetch(`${prefix}/docs`);
       expect([page.status, page.headers.get("content-type")]).toEqual([200, "text/html; charset=utf-8"]);

@@ -1,6 +1,6 @@
 /**
- * The part of the HTTP contract about event streams, on real workerd: server-sent events, long polls, system events,
- * Ephemeral events and retention. How events are appended and stored is tested in events.test.ts.
+ * HTTP contract tests for event streams, on real workerd: server-sent events, long polls, system events,
+ * Ephemeral events and retention. events.test.ts covers appending and storing events.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Appended, EventList } from "../../src/api/events.ts";
@@ -39,7 +39,7 @@ const systemName = ({ data }: Received) =>
   Object.keys((JSON.parse(data) as { System?: object }).System ?? {})[0];
 
 describe("GET /events, Accept: text/event-stream", () => {
-  test("sends stored events, then new ones, with seq as their id, the same at every replica", async () => {
+  test("sends stored events and then new ones, with seq as the ID, on every replica", async () => {
     const before = await append("N", { n: 0 });
     const streams = await Promise.all(everywhere().map((at) => openStream(cluster, `${at}/events`)));
     const last = await append("N", { n: 1 });
@@ -77,7 +77,7 @@ describe("GET /events, Accept: text/event-stream", () => {
     await stream.close();
   });
 
-  test("is complete and in order while many clients write, also for a reader that reconnects all the time", async () => {
+  test("delivers every event in order under concurrent writes, even if the reader keeps reconnecting", async () => {
     const from = (await append("N", { n: -1 })).seq ?? 0;
     const count = 300;
     const writing = Promise.all(
@@ -154,7 +154,7 @@ describe("GET /events, Accept: text/event-stream", () => {
     await gone();
   });
 
-  test("an invalid Last-Event-ID is 400", async () => {
+  test("returns 400 for an invalid Last-Event-ID", async () => {
     const reply = await cluster.json<ProblemBody>("/events", {
       headers: { accept: "text/event-stream", "last-event-id": "x" },
     });
@@ -195,7 +195,7 @@ describe("GET /events?after=&wait=", () => {
     }
   });
 
-  test("responds at once if there are events", async () => {
+  test("responds immediately if events are available", async () => {
     const { seq = 0 } = await append("N", { n: 1 });
     const { body } = await beforeLongPoll(cluster, () =>
       cluster.json<EventList>(`/events?after=${seq - 1}&wait=20`),
@@ -205,7 +205,7 @@ describe("GET /events?after=&wait=", () => {
 });
 
 describe("?include=system", () => {
-  test("adds system events to the list, in the same order at every replica, also after a restart", async () => {
+  test("includes system events in the same order on every replica, even after a restart", async () => {
     const worker = { worker_id: "reported", boot_id: "b", max_concurrent_tasks: 1, circuits: [] };
     await cluster.post("/api/v1/workers", worker);
     const put = { method: "PUT", body: JSON.stringify({ type: "note", payload: { n: 1 } }) };
@@ -233,7 +233,7 @@ describe("?include=system", () => {
     expect(events.filter((each) => Object.hasOwn(each as object, "Critical"))).toEqual(critical.events);
     const none = await cluster.json<EventList>(`/events?include=system&after=${last}`);
     expect(none.body).toEqual({ events: [], count: 0, last });
-    // After a restart, the election of the new leader follows.
+    // Compare only the prefix, because a restart appends an event for the new leader's election.
     const [start] = text.split('],"count":');
     const same = async (): Promise<void> => {
       for (const at of everywhere())
@@ -247,7 +247,7 @@ describe("?include=system", () => {
     await same();
   });
 
-  test("a stream with it resumes at any replica and has every operation once, in log order", async () => {
+  test("a stream can resume on any replica, and delivers each operation once, in log order", async () => {
     const latest = await cluster.json<EventList>("/events?include=system");
     let resume = latest.body.last ?? "0";
     const seen: string[] = [];
@@ -269,7 +269,7 @@ describe("?include=system", () => {
     expect(seen).toEqual(Array.from({ length: 12 }, (_, round) => `op-${round}`));
   });
 
-  test("a replica's own observations appear on its stream at once and without an id, also without a quorum", async () => {
+  test("a replica streams its local observations immediately and without an ID, even without quorum", async () => {
     const leader = await leaderOf(cluster);
     const at = (name: string) =>
       openStream(cluster, `/replicas/${name}/events?include=system&after=latest&consistency=stale`);
@@ -316,7 +316,8 @@ describe("POST /events {event:{Ephemeral:…}}", () => {
     );
     const moved = { PlayerMove: { player_id: 1, x: 0.5, y: 1, z: 2, timestamp: 3 } };
     let sent = 0;
-    // A follower reports with its next response that it has open streams.
+    // We may have to resend, because the leader learns of a follower's open streams only from its next
+    // response.
     const send = async (): Promise<void> => {
       const reply = await cluster.post<Appended>("/events", { event: { Ephemeral: moved } });
       expect(reply.status, reply.text).toBe(200);
@@ -345,7 +346,7 @@ describe("POST /events {event:{Ephemeral:…}}", () => {
     ],
     ["a missing action", { PlayerAction: { player_id: 1, timestamp: 1 } }, /PlayerAction\.action/],
     ["two kinds", { A: {}, B: {} }, /Ephemeral must have exactly one field/],
-  ])("with %s is 400", async (_, Ephemeral, sentence) => {
+  ])("returns 400 for %s", async (_, Ephemeral, sentence) => {
     const reply = await cluster.post<ProblemBody>("/events", { event: { Ephemeral } });
     expect(reply.status).toBe(400);
     expect(reply.body.detail).toMatch(sentence);
@@ -367,13 +368,13 @@ describe("with EVENT_RETENTION=5", () => {
   });
   afterAll(() => small.stop());
 
-  test("the newest five are kept, and counted", async () => {
+  test("retains and counts only the five newest events", async () => {
     const { body } = await small.json<EventList>("/events");
     expect(body.events).toEqual([4, 5, 6, 7, 8].map((n) => ({ Critical: { N: { n } } })));
     expect((await small.json("/status")).body.event_count).toBe(5);
   });
 
-  test("an after before the oldest stored event is 410, for a list and for a stream", async () => {
+  test("lists and streams return 410 if `after` precedes the oldest retained event", async () => {
     for (const accept of ["application/json", "text/event-stream"]) {
       const reply = await small.json<ProblemBody>("/events?after=2", { headers: { accept } });
       expect([reply.status, reply.body.code]).toEqual([410, "events-compacted"]);

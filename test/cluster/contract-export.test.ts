@@ -1,6 +1,6 @@
 /**
- * Export and import in the HTTP contract: an empty group imports the export of another one, also if replicas fail
- * meanwhile. Exports above the platform's limit for a request are not tested.
+ * HTTP contract tests for export and import. An empty cluster imports another cluster's export, even if
+ * replicas fail along the way. Exports larger than the platform's request size limit aren't tested.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { acknowledged, type Cluster, event, leaderOf, ready, settled, startCluster } from "./harness.ts";
@@ -9,7 +9,7 @@ const EXPORT = "/api/v1/cluster/export";
 const IMPORT = "/api/v1/cluster/import";
 const TASKS = 40;
 const EVENTS = 60;
-/** No double can hold it. */
+/** An integer that a double can't represent exactly. */
 const BIG = "90071992547409931";
 
 let source: Cluster;
@@ -67,7 +67,7 @@ function send(cluster: Cluster, body: string, query = "") {
   return cluster.json(`${IMPORT}${query}`, { method: "POST", body, headers });
 }
 
-/** What clients can read, as text. */
+/** Returns the events, operations and tasks that clients can see, for comparing two clusters. */
 async function readable(cluster: Cluster, prefix = ""): Promise<readonly unknown[]> {
   const events = await (await cluster.fetch(`${prefix}/events`)).text();
   const operations = await cluster.json<{ items: { operation_id: string; payload: unknown }[] }>(
@@ -129,7 +129,7 @@ describe("GET /api/v1/cluster/export", () => {
 });
 
 describe("POST /api/v1/cluster/import", () => {
-  test("imports an export, continues after a failure, and holds the same data as the exported group", async () => {
+  test("resumes an import after a failure, and ends up with the same data as the source cluster", async () => {
     const lines = text.split("\n");
     const half = `${lines.slice(0, 50).join("\n")}\n`;
     const first = await send(target, half);
@@ -165,14 +165,14 @@ describe("POST /api/v1/cluster/import", () => {
     expect(next.seq).toBe(EVENTS + 1);
   });
 
-  test("is 409 for a group that has data, and imports nothing", async () => {
+  test("returns 409 and imports nothing if the cluster already has data", async () => {
     const before = await readable(source);
     const { status, body } = await send(source, text);
     expect([status, body.code]).toEqual([409, "group-not-empty"]);
     expect(await readable(source)).toEqual(before);
   });
 
-  test("is 400 for an invalid export, and names the line", async () => {
+  test("returns 400 with the line number for an invalid export", async () => {
     const [header = "", second = ""] = text.split("\n");
     const part = "?from_line=2&export_id=2f1c1f0e-6f0a-4b43-9f2e-0c4a0a8c8f01";
     const wrong: readonly (readonly [body: string, detail: string, query?: string])[] = [

@@ -1,4 +1,4 @@
-/** The part of the HTTP contract about operations, on real workerd. */
+/** HTTP contract tests for operations, on real workerd. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { OperationAnswer, OperationView } from "../../src/api/operations.ts";
 import type { ProblemBody } from "../../src/api/problem.ts";
@@ -15,7 +15,7 @@ import {
   startCluster,
 } from "./harness.ts";
 
-/** An isolated leader stays leader for this time, so that it can receive a request meanwhile. */
+/** Long election timeouts, so that an isolated leader can still receive a request before it steps down. */
 const SLOW_ELECTIONS = {
   variables: { HEARTBEAT_MS: "100", LEADER_STICKINESS_MS: "3000", ELECTION_MS: "3000-4000" },
 };
@@ -80,7 +80,7 @@ describe("PUT /api/v1/operations/{id}", () => {
     { type: "other", payload: 1 },
     { type: "note", payload: 2 },
     { type: "note", payload: "1" },
-  ])("another type or payload under a committed id is 422: %j", async (body) => {
+  ])("returns 422 if a committed ID is reused with a different type or payload: %j", async (body) => {
     const { body: first } = await put("taken", { type: "note", payload: 1 });
     const reply = await put<ProblemBody>("taken", body);
     expect([reply.status, reply.body.code]).toEqual([422, "operation-id-reused"]);
@@ -140,13 +140,13 @@ describe("PUT /api/v1/operations/{id}", () => {
     ["a wrong id", "-x", { type: "note", payload: 1 }, /operation_id must be/],
     ["the id of another route", "export", { type: "note", payload: 1 }, /operation_id cannot be/],
     ["no JSON", "x", "{", /not valid JSON/],
-  ])("with %s is 400", async (_, id, body, sentence) => {
+  ])("returns 400 for a request with %s", async (_, id, body, sentence) => {
     const reply = await put<ProblemBody>(id, body);
     expect(reply.status).toBe(400);
     expect(reply.body.detail).toMatch(sentence);
   });
 
-  test("more than 1 MiB is 413", async () => {
+  test("returns 413 for a payload over 1 MiB", async () => {
     const reply = await put<ProblemBody>("large", { type: "note", payload: "x".repeat(1_048_577) });
     expect([reply.status, reply.body.code]).toEqual([413, "too-large"]);
   });
@@ -171,14 +171,14 @@ describe("GET /api/v1/operations/{id}", () => {
     expect(repeated.status).toBe(422);
   });
 
-  test("an unknown id is 404", async () => {
+  test("returns 404 for an unknown ID", async () => {
     const reply = await get<ProblemBody>("unknown");
     expect([reply.status, reply.body.code]).toEqual([404, "operation-not-found"]);
   });
 });
 
 describe("GET /api/v1/operations?state=&after= and …/export", () => {
-  test("list operations in log order by page, and export all as JSON lines", async () => {
+  test("paginate operations in log order, and export them as JSON lines", async () => {
     for (let at = 0; at < 5; at++) await put(`listed-${at}`, { type: "listed", payload: { at } });
     const all: OperationView[] = [];
     for (let after = 0; ; ) {
@@ -203,9 +203,12 @@ describe("GET /api/v1/operations?state=&after= and …/export", () => {
     }
   });
 
-  test.each(["?state=DONE", "?after=x", "?limit=0", "?consistency=maybe"])("%s is 400", async (query) => {
-    expect((await cluster.json(`/api/v1/operations${query}`)).status).toBe(400);
-  });
+  test.each(["?state=DONE", "?after=x", "?limit=0", "?consistency=maybe"])(
+    "%s returns 400",
+    async (query) => {
+      expect((await cluster.json(`/api/v1/operations${query}`)).status).toBe(400);
+    },
+  );
 });
 
 describe.concurrent("during a partition", () => {
@@ -227,7 +230,8 @@ describe.concurrent("during a partition", () => {
     );
     expect(list.body.items.map(({ operation_id }) => operation_id)).toEqual(["held-back"]);
     expect((await get("held-back", "", own)).status).toBe(503);
-    // Of these two only the one that holds the entry can be elected; both others together could go on without it.
+    // Start one follower first, so that only the old leader, which has the entry, can win the election.
+    // Together, the two followers could form a quorum without it.
     const [first = "", second = ""] = followers;
     await cluster.fault(first, "start");
     await ready(cluster);
@@ -265,7 +269,7 @@ describe.concurrent("during a partition", () => {
 });
 
 describe.concurrent("504 commit-outcome-unknown", () => {
-  test("is returned for a write that a leader appended before it noticed the loss of its majority; a repeat takes effect once", async (context) => {
+  test("is returned if the leader appended a write before noticing that it lost quorum, and a retry applies it only once", async (context) => {
     const cluster = await ownCluster(context, SLOW_ELECTIONS);
     const { put } = operationsOf(() => cluster);
     const leader = await leaderOf(cluster);

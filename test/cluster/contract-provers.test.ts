@@ -1,7 +1,7 @@
 /**
- * The Provers rows of the HTTP contract on real workerd, each test named after its row. Proofs are those of the circuit
- * that needs none; real and forged ones are in task-to-proof.test.ts and forgeries.test.ts. Missing heartbeats are
- * tested with shorter periods in worker-liveness.test.ts.
+ * HTTP contract tests for the routes that provers use, on real workerd. They submit empty proofs for the noop
+ * circuit. task-to-proof.test.ts and forgeries.test.ts cover real and forged proofs, and
+ * worker-liveness.test.ts covers missed heartbeats.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { circuitsOf } from "../../src/proofs/index.ts";
@@ -11,7 +11,7 @@ import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
 let cluster: Cluster;
 let registered: TestProver[] = [];
-/** So long that no worker is declared dead here, even on a slow machine. */
+/** Long enough that no worker is declared dead, even on a slow machine. */
 const LEASE_MS = 120_000;
 const NOOP = { name: "noop", vk_hash: circuitsOf({ bench: true }).get("noop")?.vk_hash ?? "" };
 beforeAll(async () => {
@@ -40,7 +40,7 @@ async function submit(count: number): Promise<readonly string[]> {
   return Promise.all(Array.from({ length: count }, () => submitTask(cluster)));
 }
 
-/** What was sent before these has arrived by now. */
+/** Makes a few round trips, to give earlier requests time to reach the cluster. */
 async function roundTrips(): Promise<void> {
   for (let trip = 0; trip < 5; trip++) await cluster.json("/api/v1/workers");
 }
@@ -49,7 +49,7 @@ const idsOf = (leases: readonly { readonly lease_id: string }[] | undefined) =>
   (leases ?? []).map(({ lease_id }) => lease_id).sort();
 
 describe("POST /api/v1/workers", () => {
-  test("is 201 the first time and 200 from then on", async () => {
+  test("returns 201 on the first registration and 200 afterward", async () => {
     const first = await worker("w");
     const again = await first.register();
     expect([again.status, again.body.leases]).toEqual([200, []]);
@@ -63,7 +63,7 @@ describe("POST /api/v1/workers", () => {
     });
   });
 
-  test("with another key hash than the coordinator's is accepted, but the worker gets no tasks", async () => {
+  test("accepts a worker whose key hash differs from the cluster's, but assigns it no tasks", async () => {
     await submit(1);
     const stranger = await worker("stranger");
     const circuits = [{ name: "merkle", vk_hash: "00".repeat(32) }];
@@ -82,13 +82,13 @@ describe("POST /api/v1/workers", () => {
     ["circuits", { circuits: "merkle" }],
     ["circuits[0].vk_hash", { circuits: [{ name: "merkle" }] }],
     ["labels.a", { labels: { a: 1 } }],
-  ])("with a wrong %s is 400 and names it", async (field, wrong) => {
+  ])("returns 400 and identifies an invalid %s", async (field, wrong) => {
     const reply = await new TestProver(cluster, "wrong").register(wrong);
     expect(reply.status).toBe(400);
     expect(reply.body.detail).toContain(`${field} `);
   });
 
-  test("by a new process ends the leases of the old process as lost", async () => {
+  test("marks the old process's leases as lost when a new process registers", async () => {
     const [task_id = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
@@ -107,7 +107,7 @@ describe("POST /api/v1/workers", () => {
 });
 
 describe("POST /api/v1/workers/{id}/pull", () => {
-  test("without work is 204 without a body", async () => {
+  test("returns an empty 204 if there is no work", async () => {
     const { status, text } = await (await worker("w")).pull();
     expect([status, text]).toEqual([204, ""]);
   });
@@ -122,11 +122,11 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     });
   });
 
-  test("is 204 after the whole waiting time if there is no task", async () => {
+  test("returns 204 after the full wait if no task arrives", async () => {
     const began = Date.now();
     const { status } = await (await worker("w")).pull(1, 0.4);
     expect(status).toBe(204);
-    // A replica that was held up makes up for it, at a tenth of the pace.
+    // Allow 10%, because a replica's clock runs that much faster while it catches up after a stall.
     expect(Date.now() - began).toBeGreaterThanOrEqual(0.9 * 400);
   });
 
@@ -143,7 +143,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     expect(idsOf((await prover.register()).body.leases)).toEqual(idsOf(lost));
     expect((await prover.view()).body.leases).toHaveLength(2);
 
-    // From the first heartbeat on the prover is known to have them, and its slots are taken.
+    // The first heartbeat confirms that the prover received the leases, so a pull no longer resends them.
     expect((await prover.heartbeat(idsOf(lost))).body.missing).toEqual([]);
     await eventually("both are in progress", async () => {
       const tasks = await Promise.all(lost.map(({ task_id }) => taskOf(cluster, task_id)));
@@ -152,7 +152,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     expect((await prover.pull(2)).status).toBe(204);
   });
 
-  test("that returns a lease again includes its current expiry time", async () => {
+  test("includes the current expiry time when it resends a lease", async () => {
     await submit(1);
     const prover = await worker("w");
     const granted = await prover.takeOne();
@@ -166,7 +166,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     expect((await prover.register()).body.leases).toMatchObject([{ expires_at: extended }]);
   });
 
-  test("whose client disconnected while it waited takes no task", async () => {
+  test("doesn't take a task if the client disconnected while waiting", async () => {
     const prover = await worker("w");
     const gone = new AbortController();
     const abandoned = prover.pull(1, 20, { signal: gone.signal });
@@ -177,7 +177,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     expect((await prover.pull(1, 5)).body.leases).toMatchObject([{ task_id }]);
   });
 
-  test("never grants more leases than free slots, also with many pulls at once", async () => {
+  test("never grants more leases than there are free slots, even with concurrent pulls", async () => {
     const tasks = await submit(30);
     const provers = await Promise.all([worker("a", 4), worker("b", 3), worker("c", 1)]);
     const pulls = provers.flatMap((prover) =>
@@ -215,7 +215,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
     expect(leases.map(({ task_id }) => task_id)).toEqual([high, first, second, low]);
   });
 
-  test("of an unknown worker is 404 and tells it to register", async () => {
+  test("returns 404 to an unknown worker and tells it to register", async () => {
     const unknown = new TestProver(cluster, "unknown");
     for (const reply of [await unknown.pull(), await unknown.heartbeat(), await unknown.drain()]) {
       expect([reply.status, reply.body.code]).toEqual([404, "worker-unknown"]);
@@ -226,7 +226,7 @@ describe("POST /api/v1/workers/{id}/pull", () => {
 });
 
 describe("POST /api/v1/workers/{id}/heartbeat", () => {
-  test("says for each lease whether to continue, and lists leases that the worker did not name", async () => {
+  test("returns a directive for each lease, and lists the leases that the worker omitted", async () => {
     await submit(2);
     const prover = await worker("w", 2);
     const [kept = "", omitted = ""] = idsOf(await prover.take(2));
@@ -254,7 +254,7 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
     expect(await taskOf(cluster, task_id)).not.toHaveProperty("progress");
   });
 
-  test("says that a lease is lost if it has ended or belongs to another worker", async () => {
+  test("reports a lease as lost if it has ended or belongs to another worker", async () => {
     await submit(1);
     const [first, second] = [await worker("first"), await worker("second")];
     const { lease_id } = await first.takeOne();
@@ -268,8 +268,8 @@ describe("POST /api/v1/workers/{id}/heartbeat", () => {
   });
 });
 
-describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
-  test("by a retryable failure: an attempt is spent and the task is delayed", async () => {
+describe("POST /api/v1/leases/{id}/fail and …/release", () => {
+  test("a retryable failure counts as an attempt and delays the task", async () => {
     const [task_id = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
@@ -281,13 +281,13 @@ describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
     expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "failed" }]);
     expect((await prover.fail(lease_id)).body.status).toBe("pending");
     expect((await taskOf(cluster, task_id)).attempts_spent).toBe(1);
-    // Not before its time, and without being asked again.
+    // A single long poll receives the task, but not until its backoff has elapsed.
     const retried = await prover.pull(1, 20);
     expect(retried.body.leases).toMatchObject([{ task_id, attempt: 2 }]);
     expect(Date.now()).toBeGreaterThanOrEqual(Date.parse(task.not_before ?? ""));
   });
 
-  test("by a final failure: the task has failed, and its content can be submitted again", async () => {
+  test("a non-retryable failure fails the task, and the same input can be resubmitted", async () => {
     const leaves = ["dead", "beef"];
     const task_id = await submitTask(cluster, { leaves });
     const prover = await worker("w");
@@ -304,7 +304,7 @@ describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
     expect(anew.body.task_id).not.toBe(task_id);
   });
 
-  test("by its release: no attempt is spent and the task is available at once", async () => {
+  test("releasing a lease requeues the task immediately without counting an attempt", async () => {
     const [task_id = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
@@ -314,7 +314,7 @@ describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
     expect(await prover.takeOne()).toMatchObject({ task_id, attempt: 2 });
   });
 
-  test("by the removal of its worker, which is then unknown", async () => {
+  test("removing a worker requeues its task and unregisters the worker", async () => {
     const [task_id = ""] = await submit(1);
     const prover = await worker("w");
     const { lease_id } = await prover.takeOne();
@@ -325,7 +325,7 @@ describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
     expect(await prover.remove()).toBe(404);
   });
 
-  test("after the last attempt the task has failed, and retries prefer another worker", async () => {
+  test("retries prefer a different worker, and the task fails after its last attempt", async () => {
     const task_id = await submitTask(cluster, { max_attempts: 2 });
     const [first, second] = [await worker("first"), await worker("second")];
     await first.fail((await first.takeOne()).lease_id);
@@ -337,7 +337,7 @@ describe("POST /api/v1/leases/{id}/fail and …/release: a lease ends", () => {
   });
 });
 
-describe("POST /api/v1/workers/{id}/drain: a worker that drains", () => {
+describe("POST /api/v1/workers/{id}/drain: a draining worker", () => {
   test("keeps its leases and gets no more, until a new process registers", async () => {
     await submit(3);
     const prover = await worker("w", 2);
@@ -356,10 +356,10 @@ describe("POST /api/v1/workers/{id}/drain: a worker that drains", () => {
   });
 });
 
-describe("POST /api/v1/leases/{id}/complete, in the order of its table", () => {
+describe("POST /api/v1/leases/{id}/complete, in order of precedence", () => {
   let contents = 0;
 
-  /** A task that takes the empty proof, and no other. */
+  /** Submits a noop task, which accepts only the empty proof. */
   async function noop(options: object = {}): Promise<string> {
     const { status, body, text } = await cluster.post("/api/v1/tasks/noop", {
       data: `complete ${++contents}`,
@@ -381,7 +381,7 @@ describe("POST /api/v1/leases/{id}/complete, in the order of its table", () => {
   });
   const wrong = { proof: { pi_a: [] }, public_inputs: ["1"] };
 
-  test("1: an unknown lease is 404, a lease of another worker is 409, and nothing changes", async () => {
+  test("1: returns 404 for an unknown lease and 409 for another worker's lease, and changes nothing", async () => {
     const task_id = await noop();
     const [holder, other] = [await prover("holder"), await prover("other")];
     const lease = await holder.takeOne();
@@ -406,7 +406,7 @@ describe("POST /api/v1/leases/{id}/complete, in the order of its table", () => {
     });
   });
 
-  test("2: completed through this lease: the same proof is a duplicate, any other 409", async () => {
+  test("2: if this lease already completed the task, the same proof is a duplicate and any other returns 409", async () => {
     const task_id = await noop();
     const holder = await prover("holder");
     const lease = await holder.takeOne();
@@ -423,12 +423,12 @@ describe("POST /api/v1/leases/{id}/complete, in the order of its table", () => {
     expect(before).toMatchObject(after);
   });
 
-  test("3: completed through another lease, cancelled or expired: 409", async () => {
+  test("3: returns 409 if the task was canceled, expired or completed under another lease", async () => {
     const [first, second] = [await prover("first", 4), await prover("second", 4)];
     const tasks = {
       byOtherLease: await noop(),
       cancelled: await noop(),
-      // Its lease must be granted before, also on a busy machine.
+      // Leave enough time to lease the task before its deadline, even on a busy machine.
       expired: await noop({ deadline: new Date(Date.now() + 4_000).toISOString() }),
     };
     const leases = await first.take(3);
@@ -459,7 +459,7 @@ describe("POST /api/v1/leases/{id}/complete, in the order of its table", () => {
     }
   });
 
-  test("4: an invalid proof through the current lease is 422 and spends the attempt; through an old lease it is 409 and spends none", async () => {
+  test("4: an invalid proof returns 422 and counts as an attempt under the current lease, but returns 409 and doesn't count under an old one", async () => {
     const task_id = await noop({ max_attempts: 2 });
     const holder = await prover("holder");
     const old = await holder.takeOne();
@@ -512,7 +512,7 @@ describe("GET /api/v1/workers[/{id}]", () => {
     readonly next_cursor?: string;
   }
 
-  test("lists workers in the order of their names, page by page", async () => {
+  test("lists workers by name, with pagination", async () => {
     for (const id of ["c", "a", "b"]) await worker(id);
     const first = (await cluster.json<Page>("/api/v1/workers?limit=2")).body;
     expect(first.items.map(({ worker_id }) => worker_id)).toEqual(["a", "b"]);
@@ -531,7 +531,7 @@ describe("GET /api/v1/workers[/{id}]", () => {
     expect(text).not.toContain("boot-1");
   });
 
-  test("is 404 for an unknown worker and 400 for an invalid name", async () => {
+  test("returns 404 for an unknown worker and 400 for an invalid name", async () => {
     expect((await cluster.json("/api/v1/workers/unknown")).body.code).toBe("worker-unknown");
     expect((await cluster.json("/api/v1/workers/no%20body")).status).toBe(400);
   });

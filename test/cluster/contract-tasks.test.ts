@@ -1,6 +1,6 @@
 /**
- * The part of the HTTP contract about tasks, on real workerd. The validation of merkle submissions is tested in
- * submissions.test.ts, the routes for provers in contract-provers.test.ts, expiry in deadlines.test.ts.
+ * HTTP contract tests for tasks, on real workerd. See submissions.test.ts for the validation of merkle
+ * inputs, contract-provers.test.ts for the prover routes, and deadlines.test.ts for expiry.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, eventually, ready, startCluster } from "./harness.ts";
@@ -11,7 +11,7 @@ const UNKNOWN_ID = "00000000-0000-4000-8000-000000000000";
 let cluster: Cluster;
 let prover: TestProver;
 beforeAll(async () => {
-  // The prover here sends no heartbeats, and it must not be declared dead for that.
+  // The test prover sends no regular heartbeats, so use a long lease to keep it from being declared dead.
   cluster = await startCluster({ variables: { LEASE_MS: "600000" } });
   await ready(cluster);
   prover = new TestProver(cluster, "prover", 100);
@@ -29,7 +29,7 @@ afterAll(() => cluster.stop());
 
 const cancel = (task_id: string) => cluster.post(`/api/v1/tasks/${task_id}/cancel`, "");
 const retry = (task_id: string) => cluster.post(`/api/v1/tasks/${task_id}/retry`, {});
-/** Entries of the log that are not the beginning of a term. */
+/** Counts the log entries, excluding the one that starts each term. */
 async function entries(): Promise<number> {
   const { body } = await cluster.json("/status");
   return Number(body.last_log_index) - Number(body.current_term);
@@ -58,7 +58,7 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
     expect((await prover.pull()).status).toBe(204);
   });
 
-  test("delay_ms: the task is pending from that time on, not earlier", async () => {
+  test("delay_ms: the task becomes pending only after the delay", async () => {
     const task_id = await submitTask(cluster, { delay_ms: 500 });
     await eventually("it is pending", async () => (await taskOf(cluster, task_id)).status === "pending");
     expect(Date.now()).toBeGreaterThanOrEqual(Date.parse((await taskOf(cluster, task_id)).not_before ?? ""));
@@ -80,14 +80,14 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
     ],
     ["that is no time", { deadline: "tomorrow" }, /^deadline must be an RFC 3339 time/],
     ["that is a number", { deadline: 1_900_000_000 }, /^deadline must be an RFC 3339 time/],
-  ])("deadline: one %s is 400", async (_, options, sentence) => {
+  ])("deadline: returns 400 for a value %s", async (_, options, sentence) => {
     const text = JSON.stringify({ leaves: ["dead"], ...options }).replace("SOON", inMs(30_000));
     const { status, body } = await cluster.post("/api/v1/tasks/merkle", text);
     expect([status, body.code]).toEqual([400, "invalid-request"]);
     expect(body.detail).toMatch(sentence);
   });
 
-  test("max_attempts: the task has failed after that many attempts, with growing delays between them", async () => {
+  test("max_attempts: the task is retried with backoff, and fails after that many attempts", async () => {
     const task_id = await submitTask(cluster, { max_attempts: 2 });
     await prover.fail((await prover.takeOne()).lease_id);
     expect(await taskOf(cluster, task_id)).toMatchObject({ status: "pending", attempts_spent: 1 });
@@ -98,7 +98,7 @@ describe("POST /api/v1/tasks/{circuit}: optional fields of every submission", ()
 });
 
 describe("GET /api/v1/tasks/{id}", () => {
-  test("returns only fields that have a value and no secrets, the same at every replica", async () => {
+  test("omits empty fields and secrets, and returns the same task on every replica", async () => {
     const task_id = await submitTask(cluster, { tags: ["seen"], priority: 2 });
     const { status, body, text, headers } = await cluster.json(`/api/v1/tasks/${task_id}`);
     expect(status).toBe(200);
@@ -151,7 +151,7 @@ describe("GET /api/v1/tasks/{id}", () => {
     expect(await taskOf(cluster, task_id)).not.toHaveProperty("worker_id");
   });
 
-  test("?wait responds when the task ends or the time is over", async () => {
+  test("?wait responds when the task finishes or the wait times out", async () => {
     const task_id = await submitTask(cluster);
     const began = Date.now();
     expect((await cluster.json(`/api/v1/tasks/${task_id}?wait=0.3`)).body.status).toBe("pending");
@@ -162,7 +162,7 @@ describe("GET /api/v1/tasks/{id}", () => {
     expect((await cluster.json(`/api/v1/tasks/${task_id}?wait=26`)).status).toBe(400);
   });
 
-  test("is 400 for an invalid id and 404 for an unknown one; ids are case-insensitive", async () => {
+  test("returns 400 for an invalid ID and 404 for an unknown one, and ignores the ID's case", async () => {
     const malformed = await cluster.json("/api/v1/tasks/42");
     expect([malformed.status, malformed.body.code]).toEqual([400, "invalid-request"]);
     const unknown = await cluster.json(`/api/v1/tasks/${UNKNOWN_ID}`);
@@ -200,7 +200,7 @@ describe("GET /api/v1/tasks/{id}/attempts", () => {
 });
 
 describe("GET /api/v1/tasks/{id}/proof", () => {
-  test("is 404 for every file while there is no proof, and 400 for an unknown file", async () => {
+  test("returns 404 for every file until there is a proof, and 400 for an unknown file", async () => {
     const task_id = await submitTask(cluster);
     for (const query of ["", "?file=public", "?file=verification_key"]) {
       const { status, body } = await cluster.json(`/api/v1/tasks/${task_id}/proof${query}`);
@@ -212,7 +212,7 @@ describe("GET /api/v1/tasks/{id}/proof", () => {
 });
 
 describe("POST /api/v1/tasks/{id}/cancel", () => {
-  test("ends a waiting task, and a repeat gets the same response", async () => {
+  test("cancels a waiting task, and is idempotent", async () => {
     const task_id = await submitTask(cluster);
     for (let time = 0; time < 2; time++) {
       const { status, body } = await cancel(task_id);
@@ -228,7 +228,7 @@ describe("POST /api/v1/tasks/{id}/cancel", () => {
     });
   });
 
-  test("reaches a running prover with its next heartbeat, and its proof is refused", async () => {
+  test("notifies a running prover at its next heartbeat, and rejects its proof", async () => {
     const task_id = await submitTask(cluster);
     const { lease_id } = await prover.takeOne();
     await prover.heartbeat([lease_id]);
@@ -242,7 +242,7 @@ describe("POST /api/v1/tasks/{id}/cancel", () => {
     expect(await attemptsOf(cluster, task_id)).toMatchObject([{ outcome: "cancelled" }]);
   });
 
-  test("is 409 for a task that ended otherwise, 404 for an unknown one, 400 for an invalid id", async () => {
+  test("returns 409 for a failed task, 404 for an unknown one and 400 for an invalid ID", async () => {
     const task_id = await failed();
     const over = await cancel(task_id);
     expect([over.status, over.body.code]).toEqual([409, "task-conflict"]);
@@ -264,7 +264,7 @@ describe("POST /api/v1/tasks/{id}/cancel", () => {
 });
 
 describe("POST /api/v1/tasks/{id}/retry", () => {
-  test("makes a failed task available at once, with one more attempt", async () => {
+  test("requeues a failed task immediately, with one more attempt", async () => {
     const task_id = await failed({ max_attempts: 1 });
     const { status, body } = await retry(task_id);
     expect([status, body]).toEqual([
@@ -275,7 +275,7 @@ describe("POST /api/v1/tasks/{id}/retry", () => {
     expect((await prover.takeOne()).task_id).toBe(task_id);
   });
 
-  test("makes cancelled and delayed tasks available at once", async () => {
+  test("makes canceled and delayed tasks available immediately", async () => {
     const cancelled = await submitTask(cluster);
     await cancel(cancelled);
     const delayed = await submitTask(cluster, { delay_ms: 60_000 });
@@ -285,7 +285,7 @@ describe("POST /api/v1/tasks/{id}/retry", () => {
     expect((await prover.take(2)).map(({ task_id }) => task_id)).toEqual([cancelled, delayed]);
   });
 
-  test("is 409 for a task that is being proved and 404 for an unknown one", async () => {
+  test("returns 409 for a running task and 404 for an unknown one", async () => {
     const task_id = await submitTask(cluster);
     const { lease_id } = await prover.takeOne();
     const running = await retry(task_id);
@@ -345,7 +345,7 @@ describe("POST /api/v1/tasks/batch", () => {
     await cancel(delayed?.task_id ?? "");
   });
 
-  test("creates no second tasks when repeated with its idempotency key", async () => {
+  test("creates no duplicates when retried with the same idempotency key", async () => {
     const items = ["be01", "be02", "be03"].map((leaf) => item(leaf));
     const first = await post(items, "batch-1");
     const again = await post(items, "batch-1");
@@ -369,7 +369,7 @@ describe("POST /api/v1/tasks/batch", () => {
     expect(newest).toEqual(body.items.map(({ task_id }) => task_id).reverse());
   });
 
-  test("splits a large batch into several log entries, and a repeat with its key creates no second tasks", async () => {
+  test("splits a large batch across log entries, and creates no duplicates on an idempotent retry", async () => {
     const tags = Array.from({ length: 16 }, (_, at) => `${at}`.padEnd(64, "x"));
     const items = Array.from({ length: 480 }, (_, at) => item(`bd${(at + 4_096).toString(16)}`, { tags }));
     const before = await entries();
@@ -437,7 +437,7 @@ describe("POST /api/v1/tasks/bulk", () => {
     ["without a filter", { action: "cancel" }, /^filter /],
     ["without any condition", { action: "cancel", filter: {} }, /^filter must have at least one condition/],
     ["with an unknown status", { action: "cancel", filter: { status: "gone" } }, /^filter.status /],
-  ])("%s is 400", async (_, body, sentence) => {
+  ])("returns 400 for a request %s", async (_, body, sentence) => {
     const reply = await bulk(body);
     expect([reply.status, reply.body.code]).toEqual([400, "invalid-request"]);
     expect(reply.body.detail).toMatch(sentence);
@@ -474,7 +474,7 @@ describe("GET /api/v1/tasks", () => {
     expect((await cluster.json("/api/v1/tasks?status=pending,gone")).status).toBe(400);
   });
 
-  test("pages by a cursor that neither repeats nor omits a task while others arrive", async () => {
+  test("paginates without repeating or skipping tasks while new ones arrive", async () => {
     const tags = ["paged"];
     const all = [];
     for (let at = 0; at < 5; at++) all.unshift(await submitTask(cluster, { tags }));
@@ -490,14 +490,14 @@ describe("GET /api/v1/tasks", () => {
     expect(seen).toEqual(all);
   });
 
-  test("shows no input, no blinding and no proof", async () => {
+  test("omits inputs, blindings and proofs", async () => {
     await submitTask(cluster);
     const { text } = await cluster.json("/api/v1/tasks?limit=500");
     expect(text).not.toMatch(/"(leaves|input|blinding|content_hash|lease_id|proof)"/);
   });
 });
 
-test("RETENTION_MS: an old ended task is deleted without a further write, and an open one stays", async () => {
+test("RETENTION_MS: an old finished task is deleted even if nothing else is written, and an unfinished one is kept", async () => {
   const short = await startCluster({ variables: { REPLICAS: "1", RETENTION_MS: "1000" } });
   try {
     await ready(short);

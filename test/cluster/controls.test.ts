@@ -1,4 +1,4 @@
-/** Pauses, required labels, search, deletion and erasure, through the client and the command line. */
+/** Tests pausing, required labels, search, deletion and erasure through the client and the CLI. */
 import { DatabaseSync } from "node:sqlite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
@@ -22,7 +22,7 @@ const cli = async (...argv: string[]): Promise<string> =>
 const submit = async (data: string, more: object = {}): Promise<string> =>
   (await client().tasks.submit("noop", { data, ...more })).task_id;
 
-/** Completes what a worker of this size gets. */
+/** Registers a worker with the given `size` label, and completes every task that it receives. */
 async function prove(size: string, wait = 0): Promise<readonly LeaseOffer[]> {
   const { workers, circuits } = client();
   const { name, vk_hash } = await circuits.get("noop");
@@ -91,12 +91,12 @@ test.each([
   '{"":"a"}',
   '{"__proto__":"a"}',
   JSON.stringify({ ...Array(9).fill("a") }),
-])("requires %s is refused", async (requires) => {
+])("rejects %s as a value of `requires`", async (requires) => {
   const { status, body } = await cluster.post("/api/v1/tasks/noop", `{"data":"bad","requires":${requires}}`);
   expect([status, body.detail]).toEqual([400, expect.stringContaining("requires")]);
 });
 
-test("a task is found by its short id, deleted when it has ended, and then proved anew", async () => {
+test("a task can be found by its short ID, deleted once it has finished, and then proved again", async () => {
   const { tasks } = client();
   const task_id = await submit("again");
   for (const data of ["x", "y"]) await submit(data, { tags: ["old"] });
@@ -115,7 +115,7 @@ test("a task is found by its short id, deleted when it has ended, and then prove
   expect(await prove("small")).toMatchObject([{ task_id: anew }]);
 });
 
-test("after its proof a secret is in no answer, log, export or row, and the export can be imported", async () => {
+test("after proving, private inputs appear in no response, log, export or table, and the export can still be imported", async () => {
   const task_id = await submit("MARKED alone");
   await client().tasks.batch([{ circuit: "noop", input: { data: "MARKED in a batch" } }]);
   await client().cluster.checkpoint();

@@ -1,8 +1,12 @@
 /**
- * `npm run trial -- crashes [--rounds 40] [--seed S] [--minutes 10]`: on plain workerd, under load, a replica crashes at
- * random steps of checkpoints, of snapshots that it sends and of snapshots that it installs: aborted, or its process
- * killed with -9 in the midst of its transaction. At the end the load's ledger says whether what was acknowledged is
- * there, once, and the replicas' files whether they hold the same records. Prints its seed; ends by itself.
+ * Crash testing for checkpoints and snapshots, on plain workerd under load.
+ *
+ * Usage: `npm run trial -- crashes [--rounds 40] [--seed S] [--minutes 10]`
+ *
+ * Each round crashes a replica at a random step of writing a checkpoint, sending a snapshot or installing
+ * one. We either abort the replica or kill its process with SIGKILL in mid-transaction. At the end, we check
+ * that every acknowledged write exists exactly once, and that all replicas' databases contain the same
+ * records. The script prints its seed and exits when it's done.
  */
 import { parseArgs } from "node:util";
 import { Random } from "../raft/simulation/random.ts";
@@ -16,9 +20,12 @@ import { recordsIn } from "./storage.ts";
 
 const CRASHING = new URL("../support/crashing-worker.ts", import.meta.url);
 const PHASES = ["checkpoint", "send", "receive"] as const;
-/** Sometimes more than a phase has steps, so that its last steps are tested too. */
+/**
+ * The highest step to crash at in each phase. It may exceed the phase's length, so that the last steps are
+ * covered too.
+ */
 const STEPS: Readonly<Record<(typeof PHASES)[number], number>> = { checkpoint: 12, send: 20, receive: 40 };
-/** A replica that lacks this many entries before the leader's checkpoint needs a snapshot. */
+/** A replica that is this many entries behind the leader's checkpoint needs a snapshot. */
 const ENTRIES_MISSING = 90;
 const TIMEOUT_MS = 30_000;
 
@@ -105,7 +112,7 @@ async function strike(round: number): Promise<void> {
     const name = `${order.how} ${line.slice(line.indexOf(" at: ") + 5)}`;
     struck.set(name, (struck.get(name) ?? 0) + 1);
   }
-  // Also if the step was not reached: the prepared crash must not happen later.
+  // Also restart if the step was never reached, so that the armed crash can't fire later.
   if (order.how === "hold" || line === undefined) {
     await workerd.kill();
     await workerd.start();

@@ -1,10 +1,10 @@
-/** Deadlines of tasks and pauses of workers. They take seconds of real time, so the tests wait side by side. */
+/** Tests task deadlines and worker pauses. These take seconds of real time, so the tests run concurrently. */
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { ownCluster } from "./harness.ts";
 import { attemptsOf, submitTask, TestProver, taskOf } from "./provers.ts";
 
-/** The provers here send no heartbeats. */
+/** Leases are long because the test provers send no regular heartbeats. */
 const variables = { BENCH: "on", LEASE_MS: "600000" };
 
 test.concurrent("deadline: the task expires, and its prover is told to stop", async (context) => {
@@ -25,10 +25,10 @@ test.concurrent("deadline: the task expires, and its prover is told to stop", as
   expect((await prover.heartbeat([lease_id])).body.leases).toEqual([{ lease_id, directive: "cancel" }]);
 });
 
-test.concurrent("a submission that is repeated after its deadline gets the first answer", async (context) => {
+test.concurrent("a submission that is retried after its deadline receives the original response", async (context) => {
   const cluster = await ownCluster(context, { variables: { ...variables, SLEEP_AFTER_MS: "500" } });
   const client = createClient({ url: cluster.url });
-  // The first submission must arrive before it, also on a busy machine.
+  // Leave enough time for the first submission to arrive before the deadline, even on a busy machine.
   const deadline = new Date(Date.now() + 5_000).toISOString();
   const options = { idempotency_key: "late" };
   const send = () =>
@@ -44,7 +44,7 @@ test.concurrent("a submission that is repeated after its deadline gets the first
   );
 });
 
-test.concurrent("after failures of ten tasks in a row: the worker is paused and told why, and still gets other tasks", async (context) => {
+test.concurrent("a worker that fails ten tasks in a row is paused with a reason, but still receives other tasks", async (context) => {
   const cluster = await ownCluster(context, { variables });
   const prover = new TestProver(cluster, "prover", 10);
   await prover.register();

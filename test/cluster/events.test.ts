@@ -1,6 +1,6 @@
 /**
- * The event log: events are stored exactly, all replicas have the same order, and every replica shows acknowledged
- * writes.
+ * Tests that the event log stores events verbatim, and that every replica returns all acknowledged events in
+ * the same order.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
@@ -18,7 +18,7 @@ interface Listed {
   readonly count: number;
 }
 
-/** More than a page of the replicas' own. */
+/** More events than fit in one of a replica's internal pages. */
 const WRITES = 1_200;
 const AT_ONCE = 100;
 
@@ -40,7 +40,7 @@ async function list(query = "", prefix = ""): Promise<Listed> {
 }
 
 describe("appending", () => {
-  test("returns the log index, also in the message", async () => {
+  test("returns the log index, both as a field and in the message", async () => {
     const { status, body, headers } = await append(
       event("PlayerJoin", { player_id: 1, name: "Ada", timestamp: 1 }),
     );
@@ -63,7 +63,7 @@ describe("appending", () => {
     event("GameStateChange", { state: { phase: "over" }, timestamp: 1 }),
     event("AnythingElse_9", { nested: { deeply: [1, null, "ü€𝄞"] } }),
     event("_", {}),
-  ])("takes and gives back %j", async (submitted) => {
+  ])("round-trips %j", async (submitted) => {
     const { body } = await append(submitted);
     expect((await list(`?after=${body.seq - 1}&limit=1`)).events).toEqual([submitted.event]);
   });
@@ -92,14 +92,14 @@ describe("appending", () => {
       /PlayerJoin\.name must be/,
     ],
     ["no object", [], /the body must be an object/],
-  ])("refuses %s with a sentence that names it", async (_, submitted, sentence) => {
+  ])("rejects a request with %s, and explains why", async (_, submitted, sentence) => {
     const reply = await cluster.post<ProblemBody>("/events", submitted);
     expect(reply.status).toBe(400);
     expect(reply.body.detail).toMatch(sentence);
     expect(reply.body).toMatchObject({ success: false, message: reply.body.detail, log_index: null });
   });
 
-  test("stores numbers exactly as they were written, also those that a double cannot represent", async () => {
+  test("stores numbers verbatim, even those that a double can't represent", async () => {
     const numbers =
       '{"big":9007199254740993,"bigger":123456789012345678901234567890,"fine":0.1000000000000000055511151231257827,' +
       '"one":1.0,"exponent":1E+2,"tiny":-0,"list":[18446744073709551615]}';
@@ -114,7 +114,7 @@ describe("appending", () => {
     }
   });
 
-  test("returns text unchanged at every replica, also field names such as __proto__", async () => {
+  test("returns the text unchanged from every replica, including field names such as __proto__", async () => {
     const text =
       '{"Critical":{"Ledger":{"big":12345678901234567890,"exact":1.10,"deep":[[1e400]],"__proto__":{"a":1}}}}';
     const { status, body } = await cluster.post("/events", `{ "event": ${text} }`);
@@ -126,7 +126,7 @@ describe("appending", () => {
     }
   });
 
-  test("compares the size of the event as sent with the limit, not its size in the log", async () => {
+  test("applies the size limit to the event as sent, not as encoded in the log", async () => {
     const text = `{"Critical":{"Escaped":{"s":"${"\\\\".repeat(400_000)}"}}}`;
     const { status, body } = await cluster.post("/events", `{"event":${text}}`);
     expect([status, body.code]).toEqual([200, undefined]);
@@ -145,7 +145,7 @@ describe("appending", () => {
     expect(list).toBe(`{"events":[{"Critical":{${kind}}}],"count":1}`);
   });
 
-  test("refuses more than 1 MiB with 413, with the error fields that older clients read", async () => {
+  test("returns 413 for an event over 1 MiB, with the error fields that older clients read", async () => {
     const reply = await cluster.post<ProblemBody>("/events", event("Big", { s: "x".repeat(1_048_576) }));
     expectProblem(reply, 413, "too-large");
     expect(reply.body).toMatchObject({ message: reply.body.detail, log_index: null });
@@ -159,7 +159,7 @@ describe("appending", () => {
 });
 
 describe("an Idempotency-Key", () => {
-  test("returns the first response to a repeat, marked as a repeat", async () => {
+  test("replays the original response on a retry, and marks it as replayed", async () => {
     const submitted = event("Once", { at: 1 });
     const first = await append(submitted, { "idempotency-key": "key-1" });
     expect(first.headers.get("idempotency-replayed")).toBeNull();
@@ -181,7 +181,7 @@ describe("an Idempotency-Key", () => {
     expect(replies.filter(({ headers }) => headers.get("idempotency-replayed") === null)).toHaveLength(1);
   });
 
-  test("is refused if it is used again with another body", async () => {
+  test("is rejected if it is reused with a different body", async () => {
     await append(event("First", {}), { "idempotency-key": "key-3" });
     const { count } = await list();
     const reply = await cluster.post<ProblemBody>("/events", event("Second", {}), {
@@ -191,7 +191,7 @@ describe("an Idempotency-Key", () => {
     expect((await list()).count).toBe(count);
   });
 
-  test("is valid for one route: the same key can also submit a task", async () => {
+  test("is scoped to one route, so the same key can also submit a task", async () => {
     const headers = { "idempotency-key": "key-3" };
     const first = await cluster.post("/api/v1/tasks/merkle", { leaves: ["0x1"] }, headers);
     expect(first.status).toBe(202);
@@ -205,7 +205,7 @@ describe("an Idempotency-Key", () => {
     expect(second.body.seq).toBe(first.body.seq + 1);
   });
 
-  test.each(["", "with space", "x".repeat(256)])("that is %j is 400", async (key) => {
+  test.each(["", "with space", "x".repeat(256)])("of %j returns 400", async (key) => {
     const reply = await append(event("Wrong", {}), { "idempotency-key": key });
     expect(reply.status).toBe(400);
   });
@@ -250,7 +250,7 @@ describe("order", () => {
   });
 
   test.each(["?limit=0", "?limit=x", "?after=-1", "?after=1.x", "?consistency=eventual"])(
-    "GET /events%s is 400",
+    "GET /events%s returns 400",
     async (query) => {
       expect((await cluster.json(`/events${query}`)).status).toBe(400);
     },

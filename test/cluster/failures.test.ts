@@ -15,7 +15,7 @@ import {
   startCluster,
 } from "./harness.ts";
 
-/** A busy machine takes its time, and how long the group takes is not the question here. */
+/** A generous timeout for busy machines. These tests don't measure recovery time. */
 const TIMEOUT_MS = 30_000;
 
 let cluster: Cluster;
@@ -26,8 +26,8 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 /**
- * Runs `failure` under load until writes that were sent after it are acknowledged, then `cure`, then looks at
- * everything.
+ * Injects `failure` under load and waits until new writes are acknowledged. Then calls `cure` and checks that
+ * the load saw no violated guarantees.
  */
 async function survives(
   name: string,
@@ -60,7 +60,7 @@ async function survives(
     if (typeof count === "number") expect(count, what).toBeGreaterThan(0);
 }
 
-describe("every event, operation, task and stream is exactly once and complete when", () => {
+describe("no event, operation, task or stream message is lost or duplicated when", () => {
   test("the leader is stopped, and another one leads until it is back", async () => {
     const before = await leaderOf(cluster);
     await survives(
@@ -92,7 +92,7 @@ describe("every event, operation, task and stream is exactly once and complete w
     expect(cluster.logs.filter((line) => started.test(line)).length).toBeGreaterThan(0);
   });
 
-  test("a follower is stopped, and lacks log entries when it returns", async () => {
+  test("a follower is stopped, and has to catch up when it returns", async () => {
     const leader = await leaderOf(cluster);
     const [follower = ""] = cluster.names.filter((name) => name !== leader);
     await survives(
@@ -115,7 +115,7 @@ interface Listed {
 }
 
 describe("an isolated leader", () => {
-  test("serves no read that lacks a write which the new leader acknowledged", async () => {
+  test("never serves a linearizable read that misses a write acknowledged by the new leader", async () => {
     const isolated = await leaderOf(cluster);
     const [other = ""] = cluster.names.filter((name) => name !== isolated);
     const before = (await cluster.json<Listed>("/events")).body.count;

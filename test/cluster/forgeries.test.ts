@@ -1,5 +1,5 @@
 /**
- * Attacks by a dishonest prover or any other client fail. The tests use real proofs over HTTP; test/proofs tests the
+ * Tests that forged and stolen proofs are rejected, using real proofs over HTTP. test/proofs covers the
  * verifier itself in more detail.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
@@ -24,7 +24,7 @@ beforeAll(async () => {
   bystander = new TestProver(cluster, "bystander");
   await bystander.register();
 });
-// A process whose tasks all fail is given few of them: each test begins with a new one.
+// The cluster throttles a worker process whose tasks all fail, so start each test with a new boot ID.
 beforeEach(async () => {
   forger.boot_id = crypto.randomUUID();
   await forger.register();
@@ -38,7 +38,10 @@ interface Submission {
 
 let submitted = 0;
 
-/** A task of two leaves of which `forger` holds the lease. Newer ones go first: refused ones come back for a retry. */
+/**
+ * Submits a two-leaf task and leases it to `forger`. Each task has a higher priority than the last, so that
+ * it is leased ahead of earlier tasks that await a retry.
+ */
 async function lease(options: object = {}): Promise<LeaseOffer> {
   submitted += 1;
   const task_id = await submitTask(cluster, { priority: submitted, ...options });
@@ -47,7 +50,7 @@ async function lease(options: object = {}): Promise<LeaseOffer> {
   return offer;
 }
 
-/** Expects 422, a spent attempt, an open task and no trace of the forged proof. */
+/** Expects a 422 that counts as an attempt, leaves the task pending and doesn't store the forged proof. */
 async function expectRefused(offer: LeaseOffer, forged: Submission): Promise<void> {
   const { status, body, text } = await forger.complete(offer.lease_id, forged);
   expect([status, body.code], text).toEqual([422, "proof-invalid"]);
@@ -67,7 +70,7 @@ interface Points {
 }
 const pointsOf = (proved: Proved) => proved.proof as unknown as Points;
 
-describe("a proof that does not prove this task is 422 and spends the attempt", () => {
+describe("a proof that is invalid for the task returns 422 and counts as an attempt", () => {
   const otherTask = merkleFixture();
 
   test("a proof of another task, with that task's signals or this task's", async () => {
@@ -125,7 +128,8 @@ describe("a proof that does not prove this task is 422 and spends the attempt", 
     const flipped = [(BigInt(pi_a[0] ?? "") ^ 1n).toString(), ...pi_a.slice(1)];
     await expectRefused(offer, { ...proved, proof: { ...proved.proof, pi_a: flipped } });
 
-    // Through an ended lease an invalid proof spends no attempt, and a valid one is still accepted.
+    // Once the lease has ended, an invalid proof doesn't count as an attempt, but a valid one is still
+    // accepted.
     const again = await forger.complete(offer.lease_id, { ...proved, proof: null });
     expect([again.status, again.body.code]).toEqual([409, "lease-superseded"]);
     expect((await taskOf(cluster, offer.task_id)).attempts_spent).toBe(1);
@@ -149,7 +153,7 @@ describe("a proof that does not prove this task is 422 and spends the attempt", 
     ["further fields", { ...otherTask.proof, more: true }],
     ["a megabyte of digits", { ...otherTask.proof, pi_a: ["1".repeat(1_000_000), "2", "1"] }],
     ["an own field called toString", { ...otherTask.proof, toString: 1 }],
-  ])("in the shape of %s", async (_, proof) => {
+  ])("a malformed proof: %s", async (_, proof) => {
     const offer = await lease();
     await expectRefused(offer, { proof, public_inputs: offer.public_inputs });
   });
@@ -171,7 +175,7 @@ describe("a proof that does not prove this task is 422 and spends the attempt", 
     ["leading zeros", (right) => right.map((signal) => `0${signal}`)],
     ["another order", (right) => right.toReversed()],
     ["an object", (right) => ({ ...right, length: 3 })],
-  ])("with signals that are %s", async (_, signals) => {
+  ])("malformed public signals: %s", async (_, signals) => {
     const offer = await lease();
     await expectRefused(offer, {
       proof: otherTask.proof,
@@ -179,7 +183,7 @@ describe("a proof that does not prove this task is 422 and spends the attempt", 
     });
   });
 
-  test("and the task has failed after its last attempt", async () => {
+  test("the task fails if that was its last attempt", async () => {
     const offer = await lease({ max_attempts: 1 });
     const { status } = await forger.complete(offer.lease_id, { proof: {}, public_inputs: [] });
     expect(status).toBe(422);
@@ -188,7 +192,7 @@ describe("a proof that does not prove this task is 422 and spends the attempt", 
 });
 
 describe("a completion by a client without the lease changes nothing", () => {
-  test("from another prover it is 409, even with the correct proof, and the lease stays valid", async () => {
+  test("a different prover receives 409 even with the correct proof, and the lease remains valid", async () => {
     const offer = await lease();
     const proved = await prove(prover, offer);
     for (const stolen of [proved, { ...proved, proof: {} }]) {
@@ -204,7 +208,7 @@ describe("a completion by a client without the lease changes nothing", () => {
     expect((await forger.complete(offer.lease_id, proved)).status).toBe(200);
   });
 
-  test("for an unknown lease it is 404", async () => {
+  test("an unknown lease returns 404", async () => {
     const { task_id } = await lease();
     const unknown = [
       `${task_id}.1`,
@@ -229,7 +233,7 @@ describe("a completion by a client without the lease changes nothing", () => {
     expect(await taskOf(cluster, task_id)).toMatchObject({ status: "assigned", attempts_spent: 0 });
   });
 
-  test("without proof, signals or worker it is 400 and names the missing field", async () => {
+  test("a missing proof, public_inputs or worker_id returns 400 and identifies the field", async () => {
     const { lease_id, task_id } = await lease();
     const whole = { worker_id: "forger", proof: {}, public_inputs: [] };
     for (const field of Object.keys(whole)) {
@@ -244,11 +248,11 @@ describe("a completion by a client without the lease changes nothing", () => {
   });
 });
 
-test("the group is healthy after all attacks", async () => {
+test("the cluster is healthy after all attacks", async () => {
   await allHealthy(cluster);
   const statuses = cluster.logs.flatMap((line) => / status=(\d+) /.exec(line)?.[1] ?? []);
   expect(statuses.filter((status) => status.startsWith("4")).length).toBeGreaterThan(30);
-  // 503 belongs to the moments before the group was ready.
+  // 503s are expected during startup, before the cluster is ready.
   expect(statuses.filter((status) => status.startsWith("5") && status !== "503")).toEqual([]);
   expect(cluster.logs.filter((line) => line.includes("level=error"))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** What shows whether a group is the one that was founded: its events, and the foundings in its log. */
+/** Helpers for checking that a cluster was bootstrapped only once, based on its events and its log output. */
 import { acknowledged, type Cluster, event } from "./harness.ts";
 
 export async function write(cluster: Cluster, kind: string): Promise<number> {

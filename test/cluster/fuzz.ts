@@ -1,4 +1,7 @@
-/** `npm run trial -- fuzz [requests] [seed]`: hostile requests on real workerd, 10,000 by default. */
+/**
+ * Fuzzes the HTTP API on real workerd, with 10,000 requests by default. Usage:
+ * `npm run trial -- fuzz [requests] [seed]`
+ */
 import { ready, startCluster } from "./harness.ts";
 import { hostileRequests, sendAll } from "./hostile.ts";
 

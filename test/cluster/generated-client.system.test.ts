@@ -1,4 +1,4 @@
-/** A client that a public generator creates from `/openapi.json` works. */
+/** Tests a client that a third-party generator builds from `/openapi.json`. */
 import { OpenAPIClientAxios } from "openapi-client-axios";
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, expect, it } from "vitest";

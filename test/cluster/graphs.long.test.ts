@@ -1,4 +1,4 @@
-/** Large graphs on real replicas. `TREE=1000 EDGES=10000` gives the full sizes. */
+/** Tests large pipelines on real replicas. Set `TREE=1000 EDGES=10000` to run at full size. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,7 +23,9 @@ function until(client: Client, status: string, number: number): Promise<boolean>
   return eventually(`${number} tasks are ${status}`, reached, TIMEOUT_MS);
 }
 
-/** Each task adds its own number to the results of its parents. Returns the function that stops the pool. */
+/**
+ * Starts a pool that adds each task's number to its parents' results. Returns a function that stops the pool.
+ */
 function startPool({ url }: Cluster, labels = {}): () => Promise<void> {
   const artifacts_dir = mkdtempSync(join(tmpdir(), "troika graphs "));
   const add: Produce = async ({ input, files = {}, output = "" }) => {
@@ -99,7 +101,7 @@ test("a tree completes without its submitter, through leader failures, a snapsho
   expect(Number(await result.text())).toBe((TREE * (TREE - 1)) / 2);
 });
 
-test("many children and a long chain fail, are retried and are released without an election", {
+test("failing, retrying and unblocking a long chain and a wide fan-out doesn't trigger an election", {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const cluster = await ownCluster(context);

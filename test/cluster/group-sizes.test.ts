@@ -1,4 +1,4 @@
-/** Groups of one and of five replicas. */
+/** Tests single-replica and five-replica clusters. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
   acknowledged,
@@ -34,7 +34,7 @@ describe("a single replica", () => {
   });
   afterAll(() => cluster.stop());
 
-  test("leads at once", async () => {
+  test("becomes the leader immediately", async () => {
     const { body } = await healthyAnswer(cluster, "/replicas/coordinator-1/health");
     expect(body).toMatchObject({ raft: { state: "Leader", is_leader: true } });
     expect((await cluster.json("/replicas/coordinator-2/health")).status).toBe(404);
@@ -64,7 +64,7 @@ describe("a single replica", () => {
     expect((await cluster.post("/events", event("More", {}))).body.seq).toBe(21);
   });
 
-  test("shows its last write in the first metrics after each eviction", async () => {
+  test("reflects its last write in the first metrics scrape after each eviction", async () => {
     await submitTask(cluster);
     for (const eviction of [1, 2]) {
       await cluster.evict();
@@ -96,7 +96,7 @@ describe("five replicas", () => {
     }
   });
 
-  test("continue without two of them, including the leader, which catch up when they return", async () => {
+  test("survive the loss of the leader and a follower, which catch up when they return", async () => {
     const leader = await leaderOf(cluster);
     const gone = [leader, ...cluster.names.filter((name) => name !== leader).slice(0, 1)];
     await Promise.all(gone.map((name) => cluster.fault(name, "stop")));

@@ -1,7 +1,7 @@
 /**
- * A whole cluster on real workerd through miniflare: router and replicas, SQLite on disk. Reached over HTTP on a
- * loopback port, as any client would. It proves what runs in one process here; it does not prove the platform's
- * output gate across machines, nor its eviction.
+ * Runs a full cluster on real workerd through Miniflare: the router, the replicas and their on-disk SQLite
+ * databases. Tests connect over HTTP on a loopback port, like any client. Everything runs in one process, so
+ * this doesn't exercise Cloudflare's output gate across machines or its real eviction behavior.
  */
 
 import type { TestContext } from "vitest";
@@ -10,23 +10,27 @@ import type { ReplicaStub } from "../../src/protocol/rpc.ts";
 import { type RuntimeOptions, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
 
-/** Used if the variables or the environment have `PRODUCTION`: JSON with conditions of test/support/production-rules.ts. */
+/**
+ * The Worker that simulates Cloudflare's production behavior. It is used when `PRODUCTION` is set in
+ * `variables` or the environment, to a JSON object with the conditions from test/support/production-rules.ts.
+ */
 const PRODUCTION_WORKER = new URL("../support/production-worker.ts", import.meta.url);
 
 /**
- * With this profile, a busy machine causes no election, so a test can expect its leader to stay. Its rare heartbeats also save processor
- * time. A test whose subject is timing names its own profile.
+ * The default timing profile. Its timeouts are long enough that a busy machine doesn't trigger elections, so
+ * tests can rely on a stable leader. Its infrequent heartbeats also save CPU. Tests of timing set their own
+ * profile.
  */
 const PATIENT = { PROFILE: "geo" };
 
 export interface ClusterOptions extends RuntimeOptions {
-  /** Behind miniflare's proxy, which normalizes paths and compresses answers. */
+  /** Send requests through Miniflare's proxy, which normalizes paths and compresses responses. */
   readonly proxied?: boolean;
 }
 
 export interface Reply<Body> {
   readonly status: number;
-  /** Parsed; undefined where the answer has no body. */
+  /** The parsed JSON, or undefined if the response has no body. */
   readonly body: Body;
   readonly text: string;
   readonly headers: Headers;
@@ -35,30 +39,30 @@ export interface Reply<Body> {
 export interface Cluster {
   readonly url: string;
   readonly directory: string;
-  /** The configured replicas, `coordinator-1` and on. */
+  /** The names of the configured replicas, starting with `coordinator-1`. */
   readonly names: readonly string[];
   /** Every line that the Worker logged, oldest first. */
   readonly logs: string[];
   fetch(path: string, init?: RequestInit): Promise<Response>;
-  /** A JSON answer. */
+  /** Sends a request and parses the response as JSON. */
   json<Body = Record<string, unknown>>(path: string, init?: RequestInit): Promise<Reply<Body>>;
-  /** A body that is a string is sent as it stands. */
+  /** Posts `body` as JSON. A string is sent verbatim. */
   post<Body = Record<string, unknown>>(
     path: string,
     body: unknown,
     headers?: Record<string, string>,
   ): Promise<Reply<Body>>;
   fault(replica: string, action: string): Promise<void>;
-  /** The store of files, past the router. */
+  /** Returns the file store's bucket, for direct access that bypasses the router. */
   bucket(): Promise<Bucket>;
-  /** Asks one replica past the router, as a router or a peer would. No client can. */
+  /** Calls a replica's internal API directly, as a router or peer would. Real clients can't do this. */
   call(replica: string, path: string, body: unknown): Promise<Record<string, unknown>>;
   /**
-   * Has the platform take these replicas out of memory, or all of them, as it does with idle objects after some
-   * seconds; their open sockets are kept. Waits until nothing is pending there, so the group must be idle.
+   * Evicts the given replicas (by default, all of them) from memory, as Cloudflare does with idle objects.
+   * Their sockets stay open. Eviction waits for pending work, so the cluster must be idle.
    */
   evict(...replicas: readonly string[]): Promise<void>;
-  /** Ends every process, does what is to be done meanwhile, and starts again on the same storage. */
+  /** Kills all processes, runs `whileDown`, and restarts the cluster with the same storage. */
   restart(whileDown?: () => Promise<void>): Promise<void>;
   stop(): Promise<void>;
 }
@@ -128,7 +132,10 @@ export async function startCluster(options: ClusterOptions = {}, entry?: URL): P
   return cluster;
 }
 
-/** A ready cluster that ends with the test. Tests that mostly wait take one each, and run concurrently. */
+/**
+ * Starts a cluster for a single test, waits until it is ready, and stops it afterward. This lets tests that
+ * mostly wait run concurrently.
+ */
 export async function ownCluster(context: TestContext, options?: ClusterOptions): Promise<Cluster> {
   const cluster = await startCluster(options);
   context.onTestFinished(() => cluster.stop());
@@ -137,8 +144,8 @@ export async function ownCluster(context: TestContext, options?: ClusterOptions)
 }
 
 /**
- * Polls until `condition` gives something; the error says what was waited for and what was seen last. The default leaves time for a busy
- * machine.
+ * Polls until `condition` returns a truthy value. On timeout, the error includes `what` and the last result.
+ * The default timeout allows for a busy machine.
  */
 export async function eventually<Result>(
   what: string,
@@ -147,7 +154,7 @@ export async function eventually<Result>(
 ): Promise<Result> {
   const deadline = Date.now() + timeoutMs;
   let last: unknown;
-  // Each poll takes processor time from what it waits for.
+  // Back off, because polling competes for CPU with the work that we're waiting for.
   let pause_ms = 20;
   do {
     try {
@@ -168,8 +175,8 @@ export function ready(cluster: Cluster): Promise<boolean> {
 }
 
 /**
- * The answer of a route for health or readiness once it reports no problem. After the whole process was paused, it does so for a moment,
- * until the leader has heard from the others again.
+ * Polls a health or readiness route until it reports no problem, and returns that response. After the process
+ * stalls, these routes briefly report a problem until the leader hears from its followers again.
  */
 export function healthyAnswer<Body = Record<string, unknown>>(
   cluster: Cluster,
@@ -190,7 +197,7 @@ export function allHealthy(cluster: Cluster): Promise<boolean> {
   });
 }
 
-/** Waits until all replicas have applied the same log. Only for times without writes. */
+/** Waits until all replicas have applied the entire log. Use it only while nothing is writing. */
 export function settled(cluster: Cluster): Promise<boolean> {
   return eventually("every replica has applied everything", async () => {
     const statuses = await Promise.all(cluster.names.map((name) => cluster.json(`/replicas/${name}/status`)));
@@ -199,7 +206,7 @@ export function settled(cluster: Cluster): Promise<boolean> {
   });
 }
 
-/** The one leader that a majority of the replicas names. */
+/** Waits until a majority of the replicas agree on a leader, and returns its name. */
 export function leaderOf(cluster: Cluster): Promise<string> {
   return eventually("one leader that a majority names", async () => {
     const votes = new Map<string, number>();
@@ -224,8 +231,8 @@ export function event(kind: string, body: object): { readonly event: object } {
 }
 
 /**
- * Writes as the contract tells clients to: repeated under one key until it is acknowledged, for as long as the answer
- * says that a repeat is safe.
+ * Sends a write as a well-behaved client would: on a retryable error, it retries with the same idempotency
+ * key until the write is acknowledged.
  */
 export async function acknowledged<Body = Record<string, unknown>>(
   cluster: Cluster,

@@ -1,4 +1,4 @@
-/** Hostile requests on real workerd; `npm run trial -- fuzz` sends ten thousand. */
+/** A short fuzzing run on real workerd. `npm run trial -- fuzz` runs the full 10,000 requests. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Cluster, ready, startCluster } from "./harness.ts";
 import { hostileRequests, sendAll } from "./hostile.ts";
@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-it("get a response that the contract lists, never a server error, and change nothing if they are refused", async () => {
+it("fuzzed requests receive a documented response, cause no server errors, and change nothing when rejected", async () => {
   const { statuses, findings } = await sendAll(cluster, hostileRequests(SEED, REQUESTS));
   expect(findings).toEqual([]);
   // It would prove nothing if all of them were refused for the same reason.
@@ -23,7 +23,7 @@ it("get a response that the contract lists, never a server error, and change not
   await ready(cluster);
 });
 
-it("POST /api/v1/faults/{replica} is 404 for every action if FAULTS is off", async () => {
+it("POST /api/v1/faults/{replica} returns 404 for every action if FAULTS is off", async () => {
   for (const prefix of ["", "/replicas/coordinator-2"]) {
     for (const body of [{ action: "stop" }, { action: "explode" }, {}]) {
       const reply = await cluster.post(`${prefix}/api/v1/faults/coordinator-2`, body);

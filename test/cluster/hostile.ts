@@ -1,6 +1,7 @@
 /**
- * Invalid requests, derived from the contract's schemas or made of random bytes. Each must get a response that the
- * contract lists, and a refused request must not change the state. A seed makes findings repeatable.
+ * An API fuzzer that builds invalid requests from the OpenAPI schemas and from random bytes. Every request
+ * must receive a documented response, and a rejected request must not change the state. Runs are reproducible
+ * from their seed.
  */
 import { openApi } from "../../src/router/openapi.ts";
 import { routes } from "../../src/router/routes/index.ts";
@@ -40,7 +41,7 @@ export interface HostileRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
-  /** Statuses that the route declares; absent where there is no route. */
+  /** The status codes that the route documents. Omitted for requests to random paths. */
   readonly declared?: ReadonlySet<number>;
 }
 
@@ -79,7 +80,7 @@ const nasty = fc.constantFrom(...NASTY);
 function oneString({ pattern, format }: Schema): fc.Arbitrary<unknown> {
   if (format === "uuid") return fc.uuid();
   if (format === "date-time") return fc.date({ noInvalidDate: true }).map((date) => date.toISOString());
-  // One new member is enough: a group of thirty would be slow for reasons of its own.
+  // Allow only one new member name. A cluster that grew to thirty would be slow for unrelated reasons.
   if (pattern !== undefined && new RegExp(pattern).test("coordinator-4") && !new RegExp(pattern).test("w"))
     return fc.constantFrom("coordinator-2", "coordinator-4");
   if (pattern !== undefined) {
@@ -92,7 +93,7 @@ function oneString({ pattern, format }: Schema): fc.Arbitrary<unknown> {
   return fc.oneof(fc.string(), fc.nat(1_000_000).map(String));
 }
 
-/** Values that fit the schema, as far as a schema says it. */
+/** Generates values that match the schema. */
 function fitting(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
   const name = schema.$ref?.split("/").at(-1);
   if (name !== undefined) return fitting(document.components.schemas[name] ?? {}, depth + 1);
@@ -143,7 +144,7 @@ function fitting(schema: Schema, depth = 0): fc.Arbitrary<unknown> {
   }
 }
 
-/** The same with one field put wrong, left out or added. */
+/** Corrupts generated values by replacing, removing or adding one field, or by replacing the entire value. */
 function spoiled(value: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> {
   return fc
     .tuple(value, fc.nat(), nasty, fc.constantFrom("replace", "remove", "add", "whole"))
@@ -211,7 +212,7 @@ const parameter = fc.oneof(
 );
 
 function encoded(text: string): string {
-  // As a whole segment these are taken out of the path before it is sent.
+  // URL normalization would remove these segments before the request is sent.
   if (text === "." || text === "..") return "x";
   try {
     return encodeURIComponent(text);
@@ -277,7 +278,9 @@ export function hostileRequests(seed: number, count: number): readonly HostileRe
   return fc.sample(all, { seed, numRuns: count });
 }
 
-/** What a refused request must not change. What time alone changes is left out. */
+/**
+ * Serializes the state that a rejected request must not change, omitting fields that change over time anyway.
+ */
 async function stateOf(cluster: Cluster, until: number): Promise<string> {
   const read = (path: string) =>
     cluster.json<{ items: readonly Record<string, unknown>[] }>(`${path}?limit=500`);
@@ -302,7 +305,7 @@ async function stateOf(cluster: Cluster, until: number): Promise<string> {
     // Any log entry deletes expired operations, so these are not compared.
     operations.body.items.filter(({ expires_at }) => Date.parse(String(expires_at)) > until),
     status.body.event_count,
-    // Who leads is not theirs: an election changes it at any time.
+    // Ignore which member is the leader, because an election can happen at any time.
     group.body.members.map(({ node_id, incarnation, role }) => [node_id, incarnation, role === "learner"]),
   ]);
 }
@@ -316,7 +319,7 @@ const HONEST: ReadonlySet<unknown> = new Set([
   "transfer-failed",
 ]);
 
-/** A refusal that is itself the outcome, which the contract keeps: a failed operation, a spent attempt. */
+/** Errors that are supposed to change the state, by recording a failed operation or counting an attempt. */
 const OUTCOMES: ReadonlySet<unknown> = new Set(["operation-failed", "proof-invalid"]);
 
 export interface Findings {
@@ -327,7 +330,7 @@ export interface Findings {
 
 const HOUR_MS = 3_600_000;
 
-/** Where two texts part, with a little before it. */
+/** Shows where two strings first differ, with some context. */
 function difference(before: string, after: string): string {
   let at = 0;
   while (at < before.length && before[at] === after[at]) at++;

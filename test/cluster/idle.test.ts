@@ -1,4 +1,4 @@
-/** Status of an idle group, before and after the platform has evicted its replicas from memory. */
+/** Tests the status that an idle cluster reports, before and after its replicas are evicted from memory. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import {
   acknowledged,
@@ -35,7 +35,7 @@ interface Shown {
   readonly raft: { readonly state: string; readonly is_leader: boolean; readonly asleep: boolean };
 }
 
-/** All status routes name the same leader, and reading them does not wake the group. */
+/** Checks that all status routes report the same leader, and that reading them doesn't wake the cluster. */
 async function expectOneLeader(leader: string): Promise<void> {
   for (const name of cluster.names) {
     const at = `/replicas/${name}`;
@@ -76,7 +76,7 @@ async function expectOneLeader(leader: string): Promise<void> {
   for (const { node_id, role } of body.members) expect(role).toBe(node_id === leader ? "leader" : "follower");
 }
 
-test("an idle cluster shows one leader and two followers, also after the platform has evicted the replicas", async () => {
+test("an idle cluster shows one leader and two followers, even after its replicas are evicted", async () => {
   await write();
   const leader = await leaderOf(cluster);
   await idle();
@@ -89,7 +89,7 @@ test("an idle cluster shows one leader and two followers, also after the platfor
   expect(await leaderOf(cluster)).toBe(leader);
 });
 
-test("a leader that was stopped, and is started again when the others are idle, does not show itself as a second one", async () => {
+test("a former leader that restarts while the others are idle doesn't appear as a second leader", async () => {
   const before = await leaderOf(cluster);
   const [one = "", other = ""] = await followersOf(cluster);
   await idle();
@@ -100,7 +100,7 @@ test("a leader that was stopped, and is started again when the others are idle, 
     return seen.every(({ body }) => body.asleep === true);
   });
   await cluster.fault(before, "start");
-  // Readers of the log see afterwards who led.
+  // The event log records who was elected.
   const { body: read } = await cluster.json<{ events: { System?: Record<string, object> }[] }>(
     "/events?include=system",
   );

@@ -1,6 +1,6 @@
 /**
- * Clients cannot send messages between replicas or internal commands through any public URL. The same messages work
- * when they are passed to a replica directly.
+ * Tests that no public URL lets a client send peer messages or internal commands. As a control, it also
+ * checks that such messages work when they are passed to a replica directly.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { VERSIONS } from "../../src/protocol/versions.ts";
@@ -13,12 +13,15 @@ const TERM = 1_000;
 let cluster: Cluster;
 let leader: string;
 let victim: string;
-/** The founding id and the members' Raft identities, which only replicas know. This test reads them from the logs. */
+/**
+ * The cluster's identity and the members' Raft IDs. Only replicas know these, so the test reads them from the
+ * logs.
+ */
 let founding_id: string;
 const identities = new Map<string, string>();
 
 beforeAll(async () => {
-  // The worker holds its lease without heartbeats for as long as the attacks take.
+  // Use a long lease, so that the worker keeps it throughout the test without heartbeats.
   cluster = await startCluster({ proxied: true, variables: { LEASE_MS: "600000" } });
   await ready(cluster);
   leader = await leaderOf(cluster);
@@ -34,7 +37,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** A message from the leader to `victim` that is valid except for the fields of the attack. */
+/** Wraps forged Raft messages in a valid envelope from the leader to `victim`. */
 function peerBody(messages: readonly object[]): object {
   const from = identities.get(leader);
   const to = identities.get(victim);
@@ -93,11 +96,11 @@ function attacks(task_id: string): readonly (readonly [path: string, body: objec
   ];
 }
 
-/** Everything of a replica that an attack could change. */
+/** Captures all the state that an attack could change. */
 async function standing(): Promise<unknown> {
   const own = async (name: string) => {
     const { body } = await cluster.json(`/replicas/${name}/status`);
-    // The database also holds the counts of these requests.
+    // Ignore the database's size, because it also stores the counters for these requests.
     const { last_heartbeat_ms_ago: _, database_bytes, ...rest } = body;
     return rest;
   };
@@ -150,7 +153,7 @@ describe("requests to routes that only replicas may call", () => {
     ["in absolute form, with this host", (path) => `${cluster.url}${path}`],
     ["under the API", (path) => `/api/v1${path}`],
     ["under the API of a replica", (path) => `/replicas/${victim}/api/v1${path}`],
-  ])("%s are 404", async (_, address) => {
+  ])("%s return 404", async (_, address) => {
     const headers = {
       "content-type": "application/json",
       "x-troika-replica": victim,

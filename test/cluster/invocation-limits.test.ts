@@ -1,7 +1,7 @@
 /**
- * The platform limits the subrequests of an invocation, and those of a timer count for the invocation that set it. With
- * a lowered limit and no client traffic, heartbeats continue for several times the limit. This does not prove that the
- * platform counts as we do.
+ * Cloudflare limits the subrequests per invocation, and a timer's subrequests count toward the invocation
+ * that set it. These tests lower the limit and check that heartbeats continue well past it without any client
+ * traffic. They can't show that Cloudflare counts the same way we do.
  */
 import { describe, expect, test } from "vitest";
 import { allHealthy, type Cluster, eventually, leaderOf, ready, startCluster } from "./harness.ts";
@@ -10,8 +10,8 @@ const HEARTBEAT_MS = 75;
 const FOLLOWERS = 2;
 const QUIET_MS = 4_000;
 /**
- * Heartbeats that are sent before the alarm has started a new invocation. On a busy machine that takes longer, and the
- * leader asks for it again after a second.
+ * An allowance for heartbeats sent before the alarm starts a new invocation. The alarm can be late on a busy
+ * machine, and the leader requests it again after a second.
  */
 const SLACK = FOLLOWERS * Math.ceil(2_000 / HEARTBEAT_MS);
 
@@ -22,7 +22,10 @@ async function metric(cluster: Cluster, replica: string, name: string): Promise<
   return Number(value);
 }
 
-/** Reads only a follower's status, because a request to the leader would start a new invocation there. */
+/**
+ * Samples the leader and term for `QUIET_MS`. It polls a follower, because a request to the leader would
+ * start a new invocation there.
+ */
 async function quietTime(cluster: Cluster, follower: string): Promise<{ leader: unknown; term: unknown }[]> {
   const seen: { leader: unknown; term: unknown }[] = [];
   const began = Date.now();
@@ -39,7 +42,7 @@ async function quietTime(cluster: Cluster, follower: string): Promise<{ leader: 
   return seen;
 }
 
-describe("without client traffic the leader stays, and no invocation exceeds its limit", () => {
+describe("without client traffic, the leader remains stable and no invocation exceeds its limit", () => {
   test.concurrent.each([
     { by: "subrequests", limit: 20, INVOCATION_SUBREQUESTS: "20", INVOCATION_MS: "600000" },
     {
@@ -48,7 +51,7 @@ describe("without client traffic the leader stays, and no invocation exceeds its
       INVOCATION_SUBREQUESTS: "1000000",
       INVOCATION_MS: "250",
     },
-  ])("of $by", async ({ limit, INVOCATION_SUBREQUESTS, INVOCATION_MS }) => {
+  ])("on $by", async ({ limit, INVOCATION_SUBREQUESTS, INVOCATION_MS }) => {
     const variables = {
       HEARTBEAT_MS: String(HEARTBEAT_MS),
       SLEEP_AFTER_MS: "0",

@@ -1,6 +1,7 @@
 /**
- * Every filter of the list and every bulk action on a cluster with very many ended tasks, on a real workerd with the platform's
- * memory. The tasks are copies of a real one, written straight into the replicas' databases.
+ * Exercises every list filter and bulk action on a cluster with a very large number of finished tasks, on
+ * real workerd with Cloudflare's memory limit. The tasks are copies of a real one, written directly to the
+ * replicas' databases.
  */
 import assert from "node:assert/strict";
 import { copyFile, rename } from "node:fs/promises";
@@ -19,16 +20,19 @@ import { databaseOf } from "./storage.ts";
 
 const LIMITED = new URL("../support/limited-worker.ts", import.meta.url);
 const [FILLED, ...COPIES] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
-/** The oldest tasks differ from all others, so that a search for them reads the whole history. */
+/** How many of the oldest tasks have distinctive fields. A search for them has to scan the entire history. */
 const RARE = 30;
-/** The newest tasks have a tag, and are deleted while other writes are measured. */
+/**
+ * How many of the newest tasks are tagged for deletion. We delete them while measuring the latency of other
+ * writes.
+ */
 const DELETED = 10_000;
 const WRITE_EVERY_MS = 40;
 const SLOWER_MAX = 10;
 
 type Print = (line: string) => void;
 
-/** A task that has gone through the whole API, with a proof of the usual size. */
+/** Submits and completes a real task through the API, and returns its ID. */
 async function completedTask(client: Client): Promise<string> {
   const { task_id } = await client.tasks.submit("noop", { data: "first" });
   const [worker_id, boot_id] = ["usual", "boot"];
@@ -45,7 +49,7 @@ async function completedTask(client: Client): Promise<string> {
   return task_id;
 }
 
-/** A UUID of version 7. */
+/** Builds a UUIDv7. */
 function idOf(created_at: number, nth: number): string {
   const time = created_at.toString(16).padStart(12, "0");
   return `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-${nth.toString(16).padStart(12, "0")}`;
@@ -69,7 +73,10 @@ function copyOf(real: TaskRecord, nth: number, count: number, began: number): Ta
   return { ...task, status, attempts, circuit: "range", tags: ["rare"] };
 }
 
-/** Adds the tasks to the checkpoint of one replica, one millisecond apart from `began` on. */
+/**
+ * Adds `count` tasks to one replica's checkpoint, with creation times one millisecond apart, starting at
+ * `began`.
+ */
 function fill(path: string, real_id: string, count: number, began: number): void {
   const disk = new Disk(false, path);
   disk.database.exec("PRAGMA synchronous = OFF");
@@ -89,7 +96,7 @@ function fill(path: string, real_id: string, count: number, began: number): void
   disk.database.close();
 }
 
-/** Gives a replica the records of another. It keeps its identity and its log. */
+/** Copies one replica's records to another, which keeps its own identity and log. */
 async function copyRecords(from: string, to: string): Promise<void> {
   const own = `${to}.own`;
   await rename(to, own);
@@ -147,7 +154,10 @@ function median(times: readonly number[]): number {
   return times.toSorted((a, b) => a - b)[times.length >> 1] ?? Number.NaN;
 }
 
-/** Times of submissions during `work`. They are sent at a fixed rate, so that a stall counts for all that it holds up. */
+/**
+ * Measures submission latency while `work` runs. Submissions are sent at a fixed rate, so that a stall shows
+ * up in every request that it delays.
+ */
 async function writeTimes(client: Client, work: () => Promise<unknown>): Promise<readonly number[]> {
   const writes: Promise<number>[] = [];
   const write = async (): Promise<number> => {
@@ -200,7 +210,10 @@ async function searchAndChange(client: Client, count: number, began: number, pri
   assert(Math.max(...ratios) <= SLOWER_MAX, `a bulk delete slows other writes more than ${SLOWER_MAX} times`);
 }
 
-/** Throws if a request fails or has a wrong result. No request is repeated. */
+/**
+ * Runs the trial with `count` finished tasks. Throws if any request fails or returns a wrong result, without
+ * retrying.
+ */
 export async function longHistory(count: number, print: Print): Promise<void> {
   assert(count >= DELETED + RARE, `the history needs at least ${DELETED + RARE} tasks`);
   const workerd = await startWorkerd({ BENCH: "on" }, [], LIMITED, ["--max-heap-size=128"]);

@@ -1,6 +1,6 @@
 /**
- * Writes at the moment when the majority fails. There are so many that some are acknowledged, some are refused and some
- * have an unknown outcome.
+ * Tests writes that race with a loss of quorum. We send enough of them that some are acknowledged, some are
+ * rejected and some have an unknown outcome.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, event, eventually, leaderOf, ready, settled, startCluster } from "./harness.ts";
@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test("while the majority fails, acknowledged writes are kept, refused ones never appear, and the others are 504", async () => {
+test("when quorum is lost, acknowledged writes survive, rejected ones never appear, and the rest return 504", async () => {
   const leader = await leaderOf(cluster);
   const others = cluster.names.filter((name) => name !== leader);
   const writes: Promise<{ kind: string; status: number }>[] = [];
@@ -32,7 +32,8 @@ test("while the majority fails, acknowledged writes are kept, refused ones never
   await eventually("writes are acknowledged", async () => acknowledged > 10);
   await Promise.all(others.map((name) => cluster.fault(name, "stop")));
   await eventually("the cluster is not ready", async () => (await cluster.fetch("/readyz")).status === 503);
-  // /readyz also fails if a stall delays the answer of a leader that still appends writes.
+  // A failing /readyz isn't enough, because it also fails when the leader is merely slow and still appends
+  // writes.
   await eventually("the leader has stepped down", async () => {
     return (await cluster.json(`/replicas/${leader}/status`)).body.is_leader === false;
   });

@@ -1,6 +1,6 @@
 /**
- * A running system exports all documented metrics, and alert rules and dashboard use no others. When each alert fires
- * is tested in test/docs/alerts.system.test.ts.
+ * Tests that a running cluster exports every documented metric, and that the alert rules and the Grafana
+ * dashboard use only metrics that exist. test/docs/alerts.system.test.ts tests when each alert fires.
  */
 import { readFile } from "node:fs/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -13,7 +13,7 @@ import { prover } from "./shared-prover.ts";
 const ALERTS = new URL("../../deploy/alerts.yml", import.meta.url);
 const DASHBOARD = new URL("../../deploy/grafana.json", import.meta.url);
 
-/** Not the coordinator's: what pools, backup jobs and Prometheus itself say. */
+/** Metrics that come from outside the cluster: from pools, backup jobs or Prometheus itself. */
 const FOREIGN: ReadonlySet<string> = new Set([
   "process_resident_memory_bytes",
   "troika_pool_memory_bytes",
@@ -24,7 +24,10 @@ const FOREIGN: ReadonlySet<string> = new Set([
   "up",
 ]);
 
-/** Every router declares these, but only a host has a sample. `test/hosts/joins.test.ts` checks its values. */
+/**
+ * Metrics that every router declares, but that have samples only when self-hosted. `test/hosts/joins.test.ts`
+ * checks their values.
+ */
 const OF_HOSTS: readonly string[] = ["troika_file_store_up"];
 
 /** Keywords and functions of PromQL. */
@@ -40,7 +43,10 @@ interface Family {
   readonly samples: ReadonlyMap<string, number>;
 }
 
-/** Name of a family, its type and help, and every sample by what stands before its value. */
+/**
+ * Parses the Prometheus text format into metric families, keyed by name. Samples are keyed by name and
+ * labels.
+ */
 function families(text: string): ReadonlyMap<string, Family> {
   const found = new Map<string, { type: string; help: string; samples: Map<string, number> }>();
   let current: { type: string; help: string; samples: Map<string, number> } | undefined;
@@ -120,12 +126,12 @@ describe("the metrics after some tasks", () => {
     }
   });
 
-  it("are those of docs/reference/metrics.md, which `npm run docs` writes", async () => {
+  it("match docs/reference/metrics.md, which `npm run docs` generates", async () => {
     const page = await readFile(new URL("../../docs/reference/metrics.md", import.meta.url), "utf8");
     expect(page).toBe(await metricsPage(await (await cluster.fetch("/metrics")).text()));
   });
 
-  it("count each task's submission, attempts and result once, the same at every replica", async () => {
+  it("count each task's submission, attempts and result once on every replica", async () => {
     for (const name of cluster.names) {
       const own = families(await (await cluster.fetch(`/replicas/${name}/metrics`)).text());
       expect([name, count(own, "troika_queue_wait_seconds")]).toEqual([name, 2]);
@@ -139,7 +145,7 @@ describe("the metrics after some tasks", () => {
   it("count the router's requests by route and its verifications by result", () => {
     const verified = (valid: boolean) =>
       count(leaders, "troika_verification_seconds", `{circuit="merkle",valid="${valid}"}`);
-    // The repeated proof is verified too, because only then is it known to be the same.
+    // The duplicate proof counts too, because it is verified before it is recognized as a duplicate.
     expect([verified(true), verified(false)]).toEqual([2, 1]);
     const labels = '{method="POST",route="/api/v1/leases/:lease_id/complete"}';
     expect(count(leaders, "http_request_duration_seconds", labels)).toBe(3);
@@ -213,7 +219,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     }
   });
 
-  it("contain the lag of each follower at the leader, and the router's own counters at the router", async () => {
+  it("include each follower's lag on the leader, and the router's own counters", async () => {
     const text = await (await cluster.fetch("/metrics")).text();
     const leader = await leaderOf(cluster);
     for (const name of cluster.names) {
@@ -239,7 +245,7 @@ describe("GET /metrics and GET /replicas/{id}/metrics", () => {
     );
   });
 
-  it("count commands that were refused, the same at every replica", async () => {
+  it("count rejected commands identically on every replica", async () => {
     const failed = async (name: string) => {
       const text = await (await cluster.fetch(`/replicas/${name}/metrics`)).text();
       return Number(/^consensus_operations_failed\{.*\} (\d+)$/m.exec(text)?.[1]);
@@ -260,7 +266,7 @@ describe("alert rules and dashboard", () => {
       ),
     );
 
-  it("have data from a scrape of each replica, also of work between the last scrape and hibernation", async () => {
+  it("use only metrics that the replicas export, including work done between the last scrape and hibernation", async () => {
     const sum = (replicas: readonly ReadonlyMap<string, Family>[], family: string, part = "_count"): number =>
       replicas
         .flatMap((replica) => [...(replica.get(family)?.samples ?? [])])

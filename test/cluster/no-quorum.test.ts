@@ -1,6 +1,6 @@
 /**
- * With two of three replicas stopped, some requests are refused and others still succeed, and a refused write never
- * takes effect. Stopped replicas stay stopped when the processes restart.
+ * Tests which requests fail and which still succeed when two of three replicas are stopped. A rejected write
+ * must never take effect, and stopped replicas must stay stopped across a restart.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
@@ -29,7 +29,7 @@ beforeAll(async () => {
   kept = await submitTask(cluster);
   await new TestProver(cluster, "w").register();
   await settled(cluster);
-  // The leader keeps running, because it might continue by mistake.
+  // Leave the leader running, because it is the replica that might wrongly keep serving requests.
   running = await leaderOf(cluster);
   stopped = cluster.names.filter((name) => name !== running);
   await Promise.all(stopped.map((name) => cluster.fault(name, "stop")));
@@ -78,9 +78,10 @@ describe("with two of three replicas stopped", () => {
     }
   });
 
-  // The time limit of the refusals is tested with a fake clock, in test/router.
+  // test/router uses a fake clock to test how quickly these requests are rejected.
   test("writes and linearizable reads are refused, and stale reads succeed", async () => {
-    // /readyz also fails if a stall delays the answer of a leader that still appends writes.
+    // A failing /readyz isn't enough, because it also fails when the leader is merely slow and still appends
+    // writes.
     await eventually("the leader has stepped down", async () => {
       return (await cluster.json(`/replicas/${running}/status`)).body.is_leader === false;
     });
@@ -124,7 +125,7 @@ describe("with two of three replicas stopped", () => {
     }
   });
 
-  test("health, status and metrics still respond, and name the problem", async () => {
+  test("health, status and metrics still respond, and report the problem", async () => {
     expect((await cluster.fetch("/livez")).status).toBe(200);
     const own = await cluster.json(`/replicas/${running}/health`);
     expect([own.status, own.body.coordinator_id]).toEqual([200, running]);
@@ -149,7 +150,7 @@ describe("with two of three replicas stopped", () => {
     expect(body).toEqual({ events: [{ Critical: { Kept: {} } }], count: 1 });
   });
 
-  test("the group recovers once they are started, and no refused write appears", async () => {
+  test("the cluster recovers once they are started, and no rejected write appears", async () => {
     for (const name of stopped) await cluster.fault(name, "start");
     await ready(cluster);
     await allHealthy(cluster);

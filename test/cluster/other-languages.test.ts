@@ -1,4 +1,7 @@
-/** Requests as Rust, Go and Python write them: numbers keep their value up to the prover, and `null` means absent. */
+/**
+ * Tests requests as Rust, Go and Python serialize them. Numbers must reach the prover without losing
+ * precision, and `null` must be treated like an omitted field.
+ */
 import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
@@ -34,7 +37,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** What the command of a real pool finds in `input.json`, for each of the tasks. */
+/** Runs the tasks on a real pool, and returns the `input.json` that the prover command received for each. */
 async function inputFiles(url: string, task_ids: readonly string[]): Promise<readonly string[]> {
   const own = createClient({ url });
   const file = join(directory, "provers.json");
@@ -66,7 +69,7 @@ async function inputFiles(url: string, task_ids: readonly string[]): Promise<rea
 }
 
 describe("numbers", () => {
-  test("random inputs reach the prover with their values, after a restart and after an import", async (context) => {
+  test("random inputs reach the prover unchanged, after a restart and after an import", async (context) => {
     const large = `[${Array.from({ length: 5_000 }, (_, n) => 2n ** 64n + BigInt(n))}]`;
     const values = [...fc.sample(fc.array(jsonTexts.value, { minLength: 12, maxLength: 12 }), 11), [large]];
     const texts = values.map((list, n) => `{"n":${n},"values":[${list}]}`);
@@ -76,7 +79,8 @@ describe("numbers", () => {
       ids.push(String((await submit("copy", `{"input":${text}}`)).body.task_id));
     const batch = await cluster.post<{ items: { task_id: string }[] }>(BATCH, `{"items":[${items}]}`);
     ids.push(...batch.body.items.map(({ task_id }) => task_id));
-    // The tasks so far are read from the tables, the others from the log.
+    // After the restart, the tasks above are loaded from the checkpoint, and those below are replayed from
+    // the log.
     await client().cluster.checkpoint();
     for (const text of texts.slice(8)) {
       const { output } = await troika("submit", "copy", text, "--no-wait", "--json", "--url", cluster.url);
@@ -105,7 +109,7 @@ describe("numbers", () => {
     for (const input of inputs) expect(text).toContain(`"input":${input}`);
   });
 
-  test("an input that a double holds has the content hash of earlier releases", async () => {
+  test("an input whose numbers fit in doubles has the same content hash as in earlier releases", async () => {
     const { body } = await submit("program", '{"input":{"rate":1.10,"big":1234567890123456800,"e":1e3}}');
     const content = 'program\n{"input":{"big":1234567890123456800,"e":1000,"rate":1.1}}';
     const lines = (await (await cluster.fetch("/api/v1/cluster/export")).text()).split("\n");
@@ -153,7 +157,7 @@ describe("numbers", () => {
 });
 
 describe("null", () => {
-  test("in an optional field is the same as its absence, and in an input it is a value", async () => {
+  test("is treated as omitted in an optional field, but as a value inside an input", async () => {
     const first = await submit("program", { input: { block: 7 }, expect: { prefix: "0x01" } });
     const nulls = { priority: null, tags: null, deadline: null, files: null, requires: null };
     const task = { input: { block: 7 }, expect: { prefix: "0x01", sha256: null }, ...nulls };
@@ -171,7 +175,7 @@ describe("null", () => {
     ]);
   });
 
-  test("is taken in a circuit's definition", async () => {
+  test("is accepted in a circuit definition", async () => {
     const body = JSON.stringify({ system: "external", artifacts: null, max_runtime_ms: null });
     expect((await cluster.json("/api/v1/circuits/nulls", { method: "PUT", body })).status).toBe(201);
   });
@@ -185,21 +189,21 @@ describe("null", () => {
   );
 });
 
-describe("one type for all requests", () => {
+describe("clients that use one struct for all requests", () => {
   const empty = { expect: {}, sealed: null, files: {}, after: {}, tags: null };
 
   test.each([
     ["raw", { block: 1 }],
     ["program", { block: 1 }],
     ["merkle", { leaves: ["c"] }],
-  ])("%s takes its own name and empty fields, which change nothing", async (circuit, input) => {
+  ])("%s accepts and ignores a redundant circuit name and empty fields", async (circuit, input) => {
     const { task_id } = (await submit(circuit, { input, delay_ms: 3_600_000 })).body;
     const task = { circuit, input, ...empty };
     expect((await submit(`${circuit}/strict`, task)).body).toMatchObject({ status: "cached", task_id });
     expect((await submit("batch/strict", { items: [task] })).body.items).toMatchObject([{ task_id }]);
   });
 
-  test("another circuit in the body, and an expect that nothing checks, are not accepted silently", async () => {
+  test("a mismatched circuit in the body or an uncheckable `expect` isn't silently accepted", async () => {
     const task = { circuit: "raw", input: { block: 2 } };
     expect((await submit("program/strict", task)).body.detail).toBe(
       "circuit in the body does not match the circuit in the URL",
@@ -208,14 +212,14 @@ describe("one type for all requests", () => {
     expect((await submit("raw", { ...task, expect: { prefix: "0x01" } })).status).toBe(400);
   });
 
-  test("the answer that completes an upload names the file", async () => {
+  test("the response to a completed upload can be used as a file reference", async () => {
     const { file_id } = await client().files.upload(new Uint8Array([1]));
     const { body: trace } = await cluster.post(`/api/v1/files/${file_id}/complete`, "");
     expect((await submit("program/strict", { files: { trace } })).status).toBe(202);
   });
 });
 
-test("a refusal shows the object that was meant", async () => {
+test("a validation error shows an example of the expected object", async () => {
   const worker = { worker_id: "shown", boot_id: "1", max_concurrent_tasks: 1, circuits: ["raw"] };
   const answers = [
     await submit("raw", { files: { t: "5d2c" } }),
@@ -241,7 +245,7 @@ test("a worker is told which capability it lacks", async () => {
   ]);
 });
 
-test("answers keep to the OpenAPI document", async () => {
+test("responses match the OpenAPI document", async () => {
   const { paths } = JSON.parse((await cluster.json("/openapi.json")).text);
   await client().circuits.put("brief", { system: "external" });
   const { task_id } = await client().tasks.submit("brief", { input: {} });
@@ -253,7 +257,7 @@ test("answers keep to the OpenAPI document", async () => {
   expect(paths["/api/v1/files/{file_id}/release"].post.requestBody.required).toBe(false);
 });
 
-test("a built-in circuit takes its fields in input too", async () => {
+test("a built-in circuit also accepts its fields wrapped in `input`", async () => {
   const flat = await submit("merkle", { leaves: ["a", "b"], leaf_index: 1 });
   const wrapped = await submit("merkle", { input: { leaves: ["a", "b"], leaf_index: 1 }, priority: 1 });
   expect(wrapped.body).toMatchObject({ status: "cached", task_id: flat.body.task_id });
@@ -268,20 +272,23 @@ test.each([
   ["program", { input: { chain: 1 }, inputFiles: { trace: FILE } }, "files"],
   ["program", { inputs: { chain: 1 }, files: { trace: FILE } }, "input"],
   ["merkle", { input: { leaves: ["a", "b"], leafIndex: 1 } }, "leaf_index"],
-])("a task for %s with %j is refused, because it would be another", async (circuit, task, meant) => {
-  const refusal = { status: 400, detail: expect.stringContaining(`did you mean ${meant}?`) };
-  expect((await submit(circuit, task)).body).toMatchObject(refusal);
-  expect((await cluster.post(BATCH, { items: [{ circuit, ...task }] })).body.items).toMatchObject([
-    { problem: refusal },
-  ]);
-});
+])(
+  "a %s task with %j is rejected, because ignoring the misspelled field would change the task",
+  async (circuit, task, meant) => {
+    const refusal = { status: 400, detail: expect.stringContaining(`did you mean ${meant}?`) };
+    expect((await submit(circuit, task)).body).toMatchObject(refusal);
+    expect((await cluster.post(BATCH, { items: [{ circuit, ...task }] })).body.items).toMatchObject([
+      { problem: refusal },
+    ]);
+  },
+);
 
-test("a near miss that loses nothing is only a warning", async () => {
+test("a likely misspelling causes only a warning if ignoring it loses nothing", async () => {
   const { status, body } = await submit("program", { input: { chain: 2 }, input_id: 5, file: null });
   expect([status, body.warnings]).toEqual([202, [expect.any(String), expect.any(String)]]);
 });
 
-test("a worker may write null, is told of a wrong key, and can report a failure of any length", async () => {
+test("a worker may send nulls, is warned about a wrong vk_hash, and can report a very long failure message", async () => {
   const { vk_hash } = await client().circuits.get("preimage");
   const { body: task } = await submit("preimage", { preimage: ["1", "2"] });
   const worker = { worker_id: "go", boot_id: "1", max_concurrent_tasks: 1, labels: null, capabilities: null };
@@ -308,7 +315,7 @@ test("a worker may write null, is told of a wrong key, and can report a failure 
   expect((await client().tasks.get(String(task.task_id))).error).toMatch(/Traceback.* … .*the reason$/s);
 });
 
-test("an invalid field that only describes the work costs no lease, no failure report and no proof", async () => {
+test("an invalid informational field doesn't cause a heartbeat, failure report or proof to be rejected", async () => {
   const { vk_hash } = await client().circuits.get("noop");
   const { task_id } = await client().tasks.submit("noop", { data: "described" });
   const worker = { worker_id: "python", boot_id: "1" };
@@ -353,7 +360,7 @@ test("an invalid field that only describes the work costs no lease, no failure r
   expect(completed.body).toMatchObject({ status: "completed", warnings: { length: 2 } });
 });
 
-test("counts are checked before contents", async () => {
+test("limits on the number of entries are checked before the entries are validated", async () => {
   const many = Array.from({ length: 20_001 }, (_, n) => [`f${n}`, {}] as const);
   const errorsOf = async (fields: object) => (await submit("program", { input: {}, ...fields })).body.errors;
   expect(await errorsOf({ files: Object.fromEntries(many) })).toEqual([

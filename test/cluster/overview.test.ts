@@ -1,4 +1,7 @@
-/** The overview: what it says of a healthy cluster, and that it still answers while one replica after the other is stopped. */
+/**
+ * Tests what the overview reports for a healthy cluster, and that it keeps responding as the replicas are
+ * stopped one by one.
+ */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Overview, ReplicaOverview } from "../../src/api/overview.ts";
 import {
@@ -35,12 +38,12 @@ function shown({ replicas }: Overview, name: string): ReplicaOverview {
   return replica;
 }
 
-test("reading it does not wake an idle cluster, also after the platform has evicted the replicas", async () => {
+test("reading the overview doesn't wake an idle cluster, even after its replicas are evicted", async () => {
   await cluster.post("/events", event("Noted", {}));
   await eventually("the cluster is idle", async () => (await overview()).asleep);
   const { leader, applied_index } = await overview();
   for (const name of cluster.names) {
-    // The platform may have evicted it already, and evicts nothing twice.
+    // Load the replica first. It may have been evicted already, and can't be evicted twice.
     await overview(`/replicas/${name}`);
     await cluster.evict(name);
   }
@@ -57,7 +60,7 @@ test("reading it does not wake an idle cluster, also after the platform has evic
   expect(cluster.logs.slice(before).filter((line) => line.includes("raft: woken"))).toEqual([]);
 });
 
-test("it shows the replicas, the queue and the workers of a healthy cluster", async () => {
+test("the overview shows a healthy cluster's replicas, queue and workers", async () => {
   const prover = new TestProver(cluster, "w", 2);
   await prover.register();
   let task_id = "";
@@ -85,7 +88,7 @@ test("it shows the replicas, the queue and the workers of a healthy cluster", as
   const since = Date.parse(seen.leader_since ?? "");
   expect(since).toBeLessThanOrEqual(Date.parse(seen.now));
   const appliedAt = Date.parse(seen.applied_at ?? "");
-  // Both are times of log entries. These may be earlier than a clock, after a replica was held up.
+  // Compare two log timestamps, because log time can lag behind the wall clock after a replica stalls.
   const { created_at } = await taskOf(cluster, task_id);
   expect(appliedAt).toBeGreaterThanOrEqual(Date.parse(created_at));
   expect(appliedAt).toBeLessThanOrEqual(Date.parse(seen.now));
@@ -103,14 +106,14 @@ test("it shows the replicas, the queue and the workers of a healthy cluster", as
   }
 });
 
-test("under the path of a replica it has the view of that replica alone", async () => {
+test("the overview under /replicas/{id} shows only that replica", async () => {
   const [follower = ""] = await followersOf(cluster);
   const seen = await overview(`/replicas/${follower}`);
   expect(seen.source).toBe(follower);
   expect(seen.replicas.map(({ node_id }) => node_id)).toEqual([follower]);
 });
 
-test("it shows the faults that are active", async () => {
+test("the overview shows active faults", async () => {
   const [follower = ""] = await followersOf(cluster);
   await cluster.post(`/api/v1/faults/${follower}`, { action: "degrade", delay_ms: 20 });
   expect(shown(await overview(), follower)).toMatchObject({
@@ -120,7 +123,7 @@ test("it shows the faults that are active", async () => {
   expect(shown(await overview(), follower)).not.toHaveProperty("fault");
 });
 
-test("it answers with one, two and all replicas stopped, and again when they are started", async () => {
+test("the overview responds with one, two or all replicas stopped, and recovers when they restart", async () => {
   const leader = await leaderOf(cluster);
   const [one = "", other = ""] = await followersOf(cluster);
   const stopped = { problem: "replica-stopped", detail: expect.any(String) };

@@ -1,4 +1,6 @@
-/** Several tokens of one role: what they can do to each other's tasks, workers and operations. Each test is something a user saw. */
+/**
+ * Regression tests for what tokens with the same role can do to each other's tasks, workers and operations.
+ */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { EventList } from "../../src/api/events.ts";
@@ -51,7 +53,7 @@ async function statusOf(task_id: string): Promise<string> {
   return (await as("ops").json<TaskView>(`/api/v1/tasks/${task_id}`)).body.status;
 }
 
-test("a submitter cancelled the task of another one", async () => {
+test("a submitter can't cancel or retry another submitter's task", async () => {
   const { task_id } = await submit("ann", { leaves: ["a1"] });
   const refused = await as("ben").post<ProblemBody>(`/api/v1/tasks/${task_id}/cancel`, {});
   expectProblem(refused, 403, "not-owner");
@@ -62,7 +64,7 @@ test("a submitter cancelled the task of another one", async () => {
   expect((await as("ops").post(`/api/v1/tasks/${task_id}/retry`, {})).status).toBe(200);
 });
 
-test("a submitter cancelled all tasks of everyone at once", async () => {
+test("a submitter's bulk cancel skips other submitters' tasks", async () => {
   const tags = ["bulk"];
   const anns = [await submit("ann", { leaves: ["b1"], tags }), await submit("ann", { leaves: ["b2"], tags })];
   const bens = await submit("ben", { leaves: ["b3"], tags });
@@ -83,7 +85,7 @@ test("a submitter cancelled all tasks of everyone at once", async () => {
   expect((await cancel("ops")).body).toMatchObject({ matched: 2, changed: 2, skipped: 0 });
 });
 
-test("a task waited for a month, because another submitter had submitted its content with a delay", async () => {
+test("a task isn't held up by another submitter's delayed task with the same input", async () => {
   const leaves = ["c1", "c2"];
   const squatter = await submit("ann", { leaves, delay_ms: 30 * 86_400_000, priority: -100 });
   const task = await submit("ben", { leaves });
@@ -92,7 +94,7 @@ test("a task waited for a month, because another submitter had submitted its con
   expect(await submit("ben", { leaves })).toMatchObject({ status: "cached", task_id: task.task_id });
 });
 
-test("a submitter found out which leaf another one proves, by submitting all of them", async () => {
+test("a submitter can't discover which leaf another is proving by submitting every candidate", async () => {
   const leaves = ["d0", "d1", "d2", "d3"];
   await submit("ann", { leaves, leaf_index: 2 });
   const items = leaves.map((_, leaf_index) => ({ circuit: "merkle", input: { leaves, leaf_index } }));
@@ -100,7 +102,7 @@ test("a submitter found out which leaf another one proves, by submitting all of 
   expect(reply.body.items.map(({ status }) => status)).toEqual(Array(4).fill("pending"));
 });
 
-test("a pool lost its leases and ended, because another prover had registered under its name", async () => {
+test("a prover can't take over another token's worker by registering under its name", async () => {
   const pool = new TestProver(as("gpu"), "pool-1");
   expect((await pool.register()).status).toBe(201);
   await submit("ann", { leaves: ["e1"] });
@@ -130,7 +132,7 @@ test("reads are shared: every token sees all tasks and workers", async () => {
   }
 });
 
-test("with TENANTS=separate a token is shown what it owns, and the rest is not there", async () => {
+test("with TENANTS=separate, a token sees only what it owns", async () => {
   await cluster.stop();
   cluster = await startCluster({ variables: { TROIKA_TOKENS, TENANTS: "separate" } });
   await ready(cluster);
@@ -146,7 +148,7 @@ test("with TENANTS=separate a token is shown what it owns, and the rest is not t
   await as("ben").post("/events", event("OfBen", {}));
 
   const ben = as("ben");
-  // It is not held until the task ends: that would tell that there is one.
+  // The long poll must return immediately, because waiting would reveal that the task exists.
   const hidden = await beforeLongPoll(ben, () => ben.json<ProblemBody>(`/api/v1/tasks/${task_id}?wait=20`));
   expectProblem(hidden, 404, "task-not-found");
   expectProblem(await ben.post<ProblemBody>(`/api/v1/tasks/${task_id}/cancel`, {}), 404, "task-not-found");
@@ -177,7 +179,7 @@ test("with TENANTS=separate a token is shown what it owns, and the rest is not t
   const all = { tasks: 2, workers: 1, operations: 1, exported: 1, events: [ofAnn, ofBen], created: 2 };
   expect(await seen("ops")).toEqual(all);
 
-  // Every prover proves for everyone.
+  // Provers are shared by all tenants.
   const lease = await pool.takeOne();
   expect([task_id, own.task_id]).toContain(lease.task_id);
   expect((await pool.release(lease.lease_id)).status).toBe(200);

@@ -1,6 +1,6 @@
 /**
- * A thousand calls of `tasks.wait` at once on `troika start`, whose router and replicas share one thread, while its pool proves on
- * every core. Each must return its proof.
+ * Runs 1,000 concurrent `tasks.wait` calls against `troika start`, whose router and replicas share one thread
+ * while its pool proves on every core. Every call must return its proof.
  */
 import { mkdtemp } from "node:fs/promises";
 import { availableParallelism, tmpdir } from "node:os";
@@ -31,7 +31,7 @@ async function withStartedCluster<Value>(use: (url: string) => Promise<Value>): 
   const started = Promise.withResolvers<boolean>();
   createInterface({ input: launcher.stdout })
     .on("line", (line) => {
-      // The examples come after the sample task.
+      // `troika start` prints its curl examples once the sample task has finished.
       if (line.includes("curl")) started.resolve(true);
       if (line.includes("The local runtime")) console.error(line);
     })
@@ -52,7 +52,10 @@ async function submitted(client: Client, count: number): Promise<readonly string
   return (await client.tasks.batch(items)).items.flatMap((item) => ("task_id" in item ? item.task_id : []));
 }
 
-/** Throws unless every wait gets its proof, or if a healthy cluster says that it has no leader. Returns what to print. */
+/**
+ * Runs the trial and returns a summary. Throws if a wait doesn't receive its proof, or if the cluster returns
+ * `no-leader` although there was no election.
+ */
 export function parallelWaits(): Promise<string> {
   return withStartedCluster(async (url) => {
     const refusals = new Map<string, number>();

@@ -1,6 +1,6 @@
 /**
- * The transports between replicas, on Durable Objects in workerd: of one Worker, of three Workers, and in three processes that reach
- * each other by HTTP.
+ * Tests the transports between replicas on workerd, in three setups: Durable Objects in one Worker, in three
+ * Workers, and in three processes connected by HTTP.
  */
 import { spawn } from "node:child_process";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -72,7 +72,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true, force: true }));
 
-/** Starts a process, and returns what ends it. */
+/** Starts a workerd process, and returns a function that kills it. */
 async function start(
   name: string,
   port: number,
@@ -105,7 +105,7 @@ async function startObjects(port: number): Promise<readonly (() => void)[]> {
   return [await start("objects", port, {})];
 }
 
-/** Each replica is an object of another Worker, which the others reach through a binding. */
+/** Runs each replica in its own Worker, which the others reach through a binding. */
 async function startWorkers(port: number): Promise<readonly (() => void)[]> {
   const bindings = NAMES.map((_, at) => (at === 0 ? "REPLICA" : `REPLICA_${at + 1}`));
   const objects = bindings.map((binding, at) => [

@@ -1,4 +1,4 @@
-/** The shape that every error has. */
+/** An assertion for the API's standard error format. */
 import { expect } from "vitest";
 import type { ProblemBody } from "../../src/api/problem.ts";
 import type { Reply } from "./harness.ts";

@@ -1,4 +1,4 @@
-/** The tests of failures.test.ts under Cloudflare's rules. */
+/** Reruns failures.test.ts with Cloudflare's production behavior simulated. */
 import { vi } from "vitest";
 
 vi.stubEnv("PRODUCTION", JSON.stringify({ round_trip_ms: 20, write_ms: 30 }));

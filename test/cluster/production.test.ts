@@ -1,6 +1,7 @@
 /**
- * A group on workerd under Cloudflare's rules, with round trips of 70 ms and writes of 200 ms. Nothing here is timed: the limits on
- * waking and elections are checked in virtual time by test/replica/production.test.ts, and in real time by bench/production.ts.
+ * Tests a cluster on workerd with Cloudflare's production behavior simulated, using 70 ms round trips and 200
+ * ms writes. Upper bounds on wake-up and election times are checked elsewhere: in virtual time by
+ * test/replica/production.test.ts, and in real time by bench/production.ts.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Observed } from "../support/production-rules.ts";
@@ -16,7 +17,7 @@ afterAll(() => cluster.stop());
 
 const write = (key: string) => acknowledged(cluster, "/events", event("Noted", { key }), key);
 
-test("the group wakes from hibernation and takes writes, each after a confirmed write and two round trips", async () => {
+test("the cluster wakes from hibernation, and each write waits for durable storage and two round trips", async () => {
   await write("before");
   await eventually("the group is idle", async () => {
     const texts = await Promise.all(
@@ -35,11 +36,11 @@ test("the group wakes from hibernation and takes writes, each after a confirmed 
   expect(body.depth_errors).toBe(0);
 });
 
-test("the log consists of objects", () => {
+test("logs are emitted as structured objects", () => {
   expect(cluster.logs.join("\n")).toMatch(/replica: 'coordinator-\d',\s+message: 'raft: election won/);
 });
 
-test("overload is answered with Retry-After, and nothing is written", async () => {
+test("an overloaded cluster responds with Retry-After and writes nothing", async () => {
   const { seq } = await write("before-overload");
   await cluster.post("/production", { overloaded: cluster.names });
   const { status, body, headers } = await cluster.post("/events", event("Noted", {}));

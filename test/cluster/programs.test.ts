@@ -1,4 +1,7 @@
-/** Tasks for SP1 and RISC Zero programs, from registration to an output that the client expected, under throw-away keys. */
+/**
+ * Tests SP1 and RISC Zero tasks from registration through to checking the expected output, using throwaway
+ * keys.
+ */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import { risc0Versions } from "../../src/proofs/systems/risc0/system.ts";
@@ -23,7 +26,7 @@ interface Program {
   readonly name: string;
   readonly definition: object;
   readonly proof: Readonly<Record<string, string>>;
-  /** Without the output, which is a field of the task. */
+  /** The proof as the task stores it. The program's output goes in a separate field. */
   readonly stored: object;
   readonly output: string;
   readonly public_inputs: readonly string[];
@@ -91,7 +94,7 @@ test.each([
   ...sp1Versions.map(({ version }) => sp1(version)),
   ...risc0Versions.map(({ version }) => risc0(version)),
 ])(
-  "a proof of $name is accepted with the output that the client expects, and every changed one is refused",
+  "a $name proof is accepted if it has the expected output, and rejected after any tampering",
   async (program) => {
     const { name, proof, stored, output, public_inputs, refused } = program;
     await register(program);
@@ -118,7 +121,7 @@ test.each([
   },
 );
 
-test("a large input is given by its URL and hash, and is the same input at another URL", async () => {
+test("a large input can be passed by URL and hash, and is deduplicated across URLs", async () => {
   const { definition } = sp1("6.1");
   await register({ name: "large", definition });
   const submit = (input: object) => cluster.post("/api/v1/tasks/large", { input });

@@ -1,4 +1,7 @@
-/** Each protocol and curve through the HTTP API: who gets its tasks, what a contract gets, and the largest circuit. */
+/**
+ * Tests each protocol and curve through the HTTP API: worker eligibility, Solidity calldata and the maximum
+ * circuit size.
+ */
 import * as snarkjs from "snarkjs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
@@ -33,7 +36,7 @@ async function complete(name: string, made: { proof: unknown; public_inputs?: un
 }
 
 test.each(SCHEMES)(
-  "$protocol on $curve goes only to workers that can prove it, and has the calldata of snarkjs",
+  "$protocol on $curve is assigned only to capable workers, and its calldata matches snarkjs",
   async (scheme) => {
     const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
     const name = `${scheme.protocol}-${scheme.curve}`;
@@ -74,7 +77,7 @@ test("a circuit that accepts RISC Zero before 3.1 shows a warning, which is not 
   expect(warned(await (await cluster.fetch("/api/v1/cluster/export")).text())).toBe(false);
 });
 
-test("among proofs that arrive together, a bad one fails alone, and clients that disconnect strand no other", async () => {
+test("during concurrent verification, a bad proof or a disconnecting client doesn't affect other requests", async () => {
   const { verifying_key, proof, public_inputs } = recorded("mul");
   await client.circuits.put("crowd", {
     system: "groth16",
@@ -105,7 +108,7 @@ test("4,096 signals are registered, submitted in a batch, verified, exported and
     verifying_key: { ...key },
     signals,
   } satisfies CircuitDefinition);
-  // Their inputs are tiny, and their statements do not fit into one row.
+  // The inputs are tiny, but together the statements are too large for one log row.
   const { items } = await client.tasks.batch(
     Array.from({ length: 7 }, (_, n) => ({ circuit: "large", input: { n } })),
   );

@@ -1,4 +1,4 @@
-/** A prover as the contract describes it, call by call: tests decide what it does and when. */
+/** A scripted prover with one method per API call, so that tests control exactly what it does and when. */
 
 import type { AttemptView, TaskAnswer } from "../../src/api/tasks.ts";
 import type {
@@ -15,12 +15,15 @@ import type { Cluster, Reply } from "./harness.ts";
 const MERKLE = [{ name: "merkle", vk_hash: circuits.get("merkle")?.vk_hash ?? "" }];
 
 /**
- * Variables for a cluster whose `TestProver` must stay active. It sends no heartbeats by itself, and on a busy machine a proof or a few
- * tests can outlast the default lease.
+ * Cluster settings that keep a `TestProver` active. It doesn't send heartbeats automatically, and on a busy
+ * machine a proof or a few tests can outlast the default lease.
  */
 export const LONG_LEASES = { LEASE_MS: "3600000" };
 
-/** Field by field: an answer is a success or a problem, and tests look at what they expect. */
+/**
+ * A success or error body with every field optional, so that tests can check fields without narrowing the
+ * type.
+ */
 export type Loose<Body> = Partial<Body> & { readonly code?: string; readonly detail?: string };
 
 export class TestProver {
@@ -50,7 +53,7 @@ export class TestProver {
     return this.cluster.json(`/api/v1/workers/${this.worker_id}/pull`, { method: "POST", body, ...init });
   }
 
-  /** Pulls what must be there. */
+  /** Pulls up to `max` leases, and throws if there are none. */
   async take(max = 1): Promise<readonly LeaseOffer[]> {
     const { status, body, text } = await this.pull(max);
     if (status !== 200 || body.leases === undefined) throw new Error(`no lease: ${status} ${text}`);
@@ -107,14 +110,14 @@ export class TestProver {
   }
 }
 
-/** A real proof for a lease, about a second of a core. */
+/** Generates a real proof for a lease, which takes about a second of CPU time. */
 export function prove(prover: Prover, { circuit, task_id, input }: LeaseOffer): Promise<Proved> {
   return prover.prove({ circuit, task_id, input });
 }
 
 let contents = 0;
 
-/** Submits a task with content that no other task has; gives its id. */
+/** Submits a task with a unique input, and returns its ID. */
 export async function submitTask(cluster: Cluster, options: object = {}): Promise<string> {
   contents += 1;
   const leaves = [contents.toString(16), "abcd"];

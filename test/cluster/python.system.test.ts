@@ -1,4 +1,4 @@
-/** The worker of `examples/python`, as it is, with a cluster whose leaders fail. */
+/** Tests the unmodified worker from `examples/python` against a cluster whose leaders fail. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -9,7 +9,7 @@ import { type Cluster, eventually, leaderOf, ownCluster, ready, startCluster } f
 
 const FOLDER = new URL("../../examples/python", import.meta.url);
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
-/** A prime of 89 bits, which trial division never finishes. */
+/** An 89-bit prime, which is far too large to factor by trial division. */
 const ENDLESS = new ExactNumber(String(2n ** 89n - 1n));
 
 let cluster: Cluster;
@@ -36,7 +36,7 @@ function pythonAt(urls: string, args: readonly string[]) {
   return { child, ended, logs };
 }
 
-/** Resolves when another replica leads and the old leader is back. */
+/** Stops the leader, runs `meanwhile`, waits for a new leader, and restarts the old one. */
 async function failLeader(meanwhile: () => unknown = () => undefined): Promise<void> {
   const leader = await leaderOf(cluster);
   await cluster.fault(leader, "stop");
@@ -55,7 +55,7 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
   });
   afterAll(() => cluster.stop());
 
-  test("a task of 64 bits is submitted, proved and fetched through a leader's failure", async () => {
+  test("a task with a 64-bit input is submitted, proved and fetched despite a leader failure", async () => {
     const program = [
       "import json, sys, troika",
       "client = troika.Client.from_env()",
@@ -76,7 +76,7 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     });
   });
 
-  test("heartbeats keep a lease through a leader's failure, a cancellation stops the proof, and SIGTERM gives a task back", async () => {
+  test("heartbeats keep a lease through a failover, canceling stops the proof, and SIGTERM releases the task", async () => {
     const worker = python("worker.py", "factors");
     const submitted = async (nonce: number): Promise<string> =>
       (await client.tasks.submit("factors", { input: { n: ENDLESS, nonce } })).task_id;
@@ -100,12 +100,12 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     expect(await client.tasks.get(second)).toMatchObject({ status: "pending", attempts_spent: 0, losses: 0 });
   });
 
-  test("a restore ends no worker and loses no proof, whether or not the backup has its lease", async (context) => {
+  test("workers and their proofs survive a restore, whether or not the backup includes the lease", async (context) => {
     const options = { variables: { REPLICAS: "1", LEASE_MS: "1500" } };
     const [old, restored] = await Promise.all([ownCluster(context, options), ownCluster(context, options)]);
     const before = createClient({ url: old.url });
     const after = createClient({ url: restored.url });
-    // Each proof takes one line of input, so a task that is proved twice never ends.
+    // Each proof consumes one line from stdin, so proving a task twice would hang.
     const program = [
       "import sys, worker",
       "class Telling(worker.Worker):",
@@ -145,7 +145,7 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
       );
   });
 
-  test("a failure names its cause", async () => {
+  test("a failure report includes its cause", async () => {
     const program = [
       "import builtins, worker",
       "def prove(attempt): raise getattr(builtins, attempt.lease['input']['error'])()",
@@ -155,7 +155,7 @@ describe.skipIf(!hasPython)("the Python examples", { timeout: 120_000 }, () => {
     const another = { worker_id: "another", boot_id: "1", max_concurrent_tasks: 1, capabilities: ["files"] };
     const causes = { ValueError: undefined, ConnectionError: "transient", MemoryError: "machine" };
     for (const [error, cause] of Object.entries(causes)) {
-      // A worker that keeps failing is paused, so each error has its own.
+      // Start a new worker for each error, because one that keeps failing would be paused.
       const worker = python("-c", program.join("\n"));
       await worker.logs("registered");
       await client.workers.register({ ...another, circuits: [{ name: "faults", vk_hash }] });

@@ -1,4 +1,7 @@
-/** Requests that `fetch` would tidy up or refuse: paths with dots, foreign hosts, absolute addresses. */
+/**
+ * Sends requests that `fetch` would normalize or reject, such as those with dot segments, a custom Host
+ * header or an absolute URL.
+ */
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import type { Cluster } from "./harness.ts";
@@ -9,7 +12,7 @@ export interface RawReply {
   readonly text: string;
 }
 
-/** `path` goes over the wire exactly as it stands. */
+/** Sends a request with `path` exactly as given. */
 export async function raw(
   cluster: Cluster,
   path: string,

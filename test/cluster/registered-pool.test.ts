@@ -1,4 +1,7 @@
-/** Registered while a pool runs, circuits are proved without a restart: one in its threads, the others by foreign programs. */
+/**
+ * Tests that a running pool picks up newly registered circuits without a restart. It proves one with its
+ * built-in prover, and the others with external commands.
+ */
 import { createHash, randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,7 +25,10 @@ const SNARKJS = fileURLToPath(new URL("../../node_modules/snarkjs/build/cli.cjs"
 const RUN = [process.execPath, SNARKJS, "groth16", "prove", "{zkey}", "{witness}", "{proof}", "{public}"];
 const INPUT = randomBytes(2_000_000);
 const INPUT_SHA256 = createHash("sha256").update(INPUT).digest("hex");
-/** Knows the proof for this input alone, and makes a mistake at first. */
+/**
+ * A fake zkVM prover. It checks the input's hash and prints a canned proof, which is invalid on the first
+ * attempt.
+ */
 const HOST_PROGRAM = `[ "$(sha256sum < "$1")" = "${INPUT_SHA256}  -" ] && cat "$2/attempt-$TROIKA_ATTEMPT.json"`;
 const sp1 = sp1Fixture("6.1");
 
@@ -106,7 +112,7 @@ test.each([
   expect(await groth16.verify(verifying_key, task.public_inputs, task.proof)).toBe(true);
 });
 
-test("a program gets a large input from its URL, and its wrong proof costs one attempt and nothing else", async () => {
+test("a prover receives a large input from its URL, and an invalid proof costs only one attempt", async () => {
   await register("block-v1", { system: "sp1", program_vkey: sp1.program_vkey });
   server.files.set("/input", INPUT);
   const input = { url: `${server.url}/input`, sha256: INPUT_SHA256, bytes: INPUT.length };
@@ -119,14 +125,14 @@ test("a program gets a large input from its URL, and its wrong proof costs one a
   expect((await cluster.json("/api/v1/workers/pool-1.block-v1")).body).toMatchObject({ state: "active" });
 });
 
-test("pools read the list of circuits only when it has changed, so that the group can quiesce", async () => {
+test("pools fetch the circuit list only when it changes, so that the cluster can go idle", async () => {
   const asleep = async () => {
     const replies = await Promise.all(cluster.names.map((name) => cluster.json(`/replicas/${name}/status`)));
     return replies.every(({ body }) => body.asleep === true);
   };
   const reads = () => cluster.logs.filter((line) => line.includes("path=/api/v1/circuits ")).length;
   expect(reads()).toBeGreaterThan(0);
-  // One more read may follow the last change. The pause is four times as long as the pool waits between two reads.
+  // One more fetch may follow the last change. Wait for four of the pool's polling intervals without any.
   await eventually(
     "the pool reads no more, and the group stays idle",
     async () => {

@@ -1,7 +1,7 @@
 /**
- * A circuit that no line of the repository knows, from its source to a proof that snarkjs verifies: compiled and set up here,
- * registered with a running cluster, proved by a pool that ran before, and still there after all processes were killed, a
- * snapshot, and an export into another cluster.
+ * An end-to-end test of a brand-new circuit. We compile it, run its trusted setup, register it, have an
+ * already running pool prove it, and verify the proof with snarkjs. The circuit must then survive a crash of
+ * all processes, a snapshot, and an export to another cluster.
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -115,7 +115,7 @@ const put = (body: object, to = cluster) => to.json(PATH, { method: "PUT", body:
 const submit = (body: object, to = cluster) =>
   to.post<{ task_id: string; code?: string; detail?: string }>(`/api/v1/tasks/${NAME}`, body);
 
-/** A prover as its author would write it, with snarkjs alone. */
+/** Proves one task as a user's own worker would, using only snarkjs and the HTTP API. */
 async function prove(at: Cluster): Promise<LeaseOffer> {
   const { body: circuit } = await at.json(PATH);
   const worker = { worker_id: "prover", boot_id: crypto.randomUUID(), max_concurrent_tasks: 1 };
@@ -144,13 +144,13 @@ async function file(task_id: string, name: string): Promise<never> {
   return (await cluster.fetch(`/api/v1/tasks/${task_id}/proof?file=${name}`)).json() as Promise<never>;
 }
 
-test("a key without a second phase is refused with the command that is missing", async () => {
+test("a key without a phase 2 contribution is rejected, and the error gives the command to run", async () => {
   const { status, body } = await put(forgeable);
   expect([status, body.code]).toEqual([422, "key-refused"]);
   expect(body.detail).toContain("snarkjs zkey contribute");
 });
 
-test("a name is registered once, and never gets another meaning", async () => {
+test("a registered name can't be reused for a different definition", async () => {
   const first = await put(definition);
   expect(first.status, first.text).toBe(201);
   expect(first.body).toMatchObject({ source: "registered", name: NAME, binds: ["root"] });
@@ -164,7 +164,7 @@ test("a name is registered once, and never gets another meaning", async () => {
   expect(body.items.filter(({ source }) => source === "built-in").length).toBeGreaterThan(0);
 });
 
-test("a pool that ran before proves a task, and snarkjs verifies the result", async () => {
+test("an already running pool proves a task, and snarkjs verifies the result", async () => {
   const { status, body, text } = await submit({ input: { root: 6, secret: "7" } });
   expect(status, text).toBe(202);
   const task = await eventually(
@@ -195,7 +195,7 @@ test.each([
   expect(body.errors).toEqual([expect.objectContaining({ pointer })]);
 });
 
-test("a proof of another result than the client expects is refused", async () => {
+test("a proof is rejected if its output doesn't match `expect`", async () => {
   const submitted = await submit({
     input: { root: 6, secret: 8 },
     expect: { product: "49" },
@@ -206,7 +206,7 @@ test("a proof of another result than the client expects is refused", async () =>
   expect(body.status).toBe("failed");
 });
 
-test("a circuit survives checkpoints and the end of all processes by SIGKILL, and a replica that joins gets it by a snapshot", async () => {
+test("a circuit survives checkpoints and a SIGKILL of all processes, and reaches a new replica through a snapshot", async () => {
   const later = { ...definition, description: "before the end" };
   expect((await put(later)).status).toBe(200);
   for (let nth = 0; nth < 60; nth++) await cluster.post("/events", event("Written", { nth }));
@@ -246,7 +246,7 @@ test("another cluster that imports an export proves and verifies the circuit", a
   }
 });
 
-test("a retired circuit takes no new tasks, finishes the open ones, and keeps its name", async () => {
+test("a retired circuit rejects new tasks, finishes existing ones, and keeps its name", async () => {
   expect((await cluster.fetch(PATH, { method: "DELETE" })).status).toBe(204);
   const refused = await submit({ input: { root: 1, secret: 1 } });
   expect([refused.status, refused.body.code]).toEqual([409, "circuit-retired"]);
@@ -276,7 +276,7 @@ test("a retired circuit takes no new tasks, finishes the open ones, and keeps it
   expect((await submit({ input: { root: 1, secret: 1 } })).body.code).toBe("circuit-retired");
 });
 
-test("a retired circuit comes back with the same definition, and with no other", async () => {
+test("a retired circuit can be re-registered only with the same definition", async () => {
   const { artifacts } = definition as { readonly artifacts: { readonly wasm: object } };
   const other = {
     ...definition,
@@ -286,7 +286,7 @@ test("a retired circuit comes back with the same definition, and with no other",
   expect((await put(definition)).status).toBe(201);
   expect((await submit({ input: { root: 2, secret: 2 } })).status).toBe(202);
 
-  // This time it has an open task.
+  // Retire it again, this time with an unfinished task.
   expect((await cluster.fetch(PATH, { method: "DELETE" })).status).toBe(204);
   expect((await put(definition)).status).toBe(201);
   await cluster.restart();

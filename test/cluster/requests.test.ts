@@ -1,4 +1,7 @@
-/** What a user asks for is what gets proved: every form of a request gives the same statement, or a refusal. */
+/**
+ * Tests that the cluster proves exactly what the user asked for. However a request is submitted, it must
+ * either produce the same statement or be rejected.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -92,7 +95,7 @@ async function recordsById(): Promise<ReadonlyMap<string, Request>> {
   return found;
 }
 
-describe("a request that is drawn from the table of options", () => {
+describe("a request with randomly generated options", () => {
   const small = fc.nat(1_000);
   const number = fc.oneof(small, small.map(String));
   const large = fc.oneof(
@@ -135,9 +138,9 @@ describe("a request that is drawn from the table of options", () => {
       expect: often<unknown>(expect),
       files: seldom(fc.record({ data: fc.constantFrom(1, 2).map(urlFile) })),
       after: seldom(fc.record({ left: fc.constantFrom(...parents) })),
-      // Sealing is one of the forms.
+      // `SEALED_FORMS` covers sealing.
       sealed: fc.constant(undefined),
-      // A sealed task has none: see `task-names.test.ts`.
+      // Sealed tasks can't have a name, so `task-names.test.ts` covers this option.
       name: fc.constant(undefined),
       priority: often(fc.integer({ min: -100, max: 100 })),
       max_attempts: often(fc.integer({ min: 1, max: 100 })),
@@ -153,7 +156,7 @@ describe("a request that is drawn from the table of options", () => {
   const post = async (path: string, body: unknown) => (await cluster.post(path, writeExactJson(body))).body;
   const sealFlags = (system: System) => [
     ...["--seal", key.recipient],
-    // Users name a whole structure.
+    // List the entire `Tx` struct, as users do.
     ...(system === "gnark"
       ? ["--public", "Root,Tx"]
       : SYSTEMS[system].names.flatMap((name) => ["--public", name])),
@@ -181,7 +184,10 @@ describe("a request that is drawn from the table of options", () => {
     "each --seal": (system, request) => each(system, request, ...sealFlags(system)),
   };
 
-  /** Returns undefined for a refusal. The task is cancelled, so that the next form gets its own. */
+  /**
+   * Returns the submitted task's ID, or undefined if it was rejected. Cancels the task, so that the next
+   * submission isn't deduplicated against it.
+   */
   async function taskOf(sending: Promise<unknown>): Promise<string | undefined> {
     const task_id = await sending.catch((error: unknown) =>
       error instanceof Problem || (error instanceof ClientError && error.code === "invalid-request")
@@ -192,7 +198,10 @@ describe("a request that is drawn from the table of options", () => {
     return task_id as string | undefined;
   }
 
-  /** What the prover gets, what its proof must say, and how the task is scheduled. */
+  /**
+   * Extracts the parts of a task to compare: the prover's input, the statement to prove, and the scheduling
+   * options.
+   */
   async function meaningOf(record: Request = {}): Promise<Request> {
     const { troika_envelope: envelope, input: clear } = Object(record.input);
     if (envelope !== undefined) expect(JSON.stringify(clear)).not.toContain(SECRET);
@@ -238,7 +247,7 @@ describe("a request that is drawn from the table of options", () => {
   ];
   const systems = Object.keys(SYSTEMS) as System[];
 
-  test.each(systems)("for %s means the same in every form", async (system) => {
+  test.each(systems)("for %s creates the same task however it is submitted", async (system) => {
     const same = fc.asyncProperty(requests(system), async (request) => {
       const tasks = new Map<string, string | undefined>();
       for (const [form, send] of Object.entries({ ...CLEAR_FORMS, ...SEALED_FORMS }))
@@ -261,33 +270,39 @@ describe("a request that is drawn from the table of options", () => {
     await fc.assert(same, { numRuns: 5 });
   });
 
-  test.each(systems)("for %s is refused if a field that decides the result is misspelt", async (system) => {
-    const refused = fc.asyncProperty(requests(system), fc.nat(3), async (request, nth) => {
-      const { files: _, after: _a, ...sealable } = request;
-      const whole = { after: { left: parents[0] }, files: { data: urlFile(1) }, ...request };
-      for (const name of optionsWith("decides_result")) {
-        const right: Request = name === "sealed" ? { ...(await sealedBody(system, sealable)) } : whole;
-        if (right[name] === undefined) continue;
-        const wrong = renamed(right, name, misspellings(name)[nth] ?? "");
-        for (const [form, send] of Object.entries({ ...CLEAR_FORMS, ...SEALED_FORMS }))
-          expect([name, form, await taskOf(send(system, wrong))]).toEqual([name, form, undefined]);
-      }
-    });
-    await fc.assert(refused, { numRuns: 2 });
-  });
+  test.each(systems)(
+    "for %s is rejected if a field that affects the result is misspelled",
+    async (system) => {
+      const refused = fc.asyncProperty(requests(system), fc.nat(3), async (request, nth) => {
+        const { files: _, after: _a, ...sealable } = request;
+        const whole = { after: { left: parents[0] }, files: { data: urlFile(1) }, ...request };
+        for (const name of optionsWith("decides_result")) {
+          const right: Request = name === "sealed" ? { ...(await sealedBody(system, sealable)) } : whole;
+          if (right[name] === undefined) continue;
+          const wrong = renamed(right, name, misspellings(name)[nth] ?? "");
+          for (const [form, send] of Object.entries({ ...CLEAR_FORMS, ...SEALED_FORMS }))
+            expect([name, form, await taskOf(send(system, wrong))]).toEqual([name, form, undefined]);
+        }
+      });
+      await fc.assert(refused, { numRuns: 2 });
+    },
+  );
 
-  test.each(systems)("for %s shares its task only with one of the same content", async (system) => {
-    const apart = fc.asyncProperty(requests(system), requests(system), async (first, second) => {
-      const task_id = await CLEAR_FORMS.alone?.(system, first);
-      for (const name of [...optionsWith("decides_result"), "priority"]) {
-        const differs =
-          name !== "priority" && writeExactJson([first[name]]) !== writeExactJson([second[name]]);
-        const other = await CLEAR_FORMS.submit?.(system, { ...first, [name]: second[name] });
-        expect([name, other !== task_id]).toEqual([name, differs]);
-      }
-    });
-    await fc.assert(apart, { numRuns: 3 });
-  });
+  test.each(systems)(
+    "for %s is deduplicated only against a request with the same content",
+    async (system) => {
+      const apart = fc.asyncProperty(requests(system), requests(system), async (first, second) => {
+        const task_id = await CLEAR_FORMS.alone?.(system, first);
+        for (const name of [...optionsWith("decides_result"), "priority"]) {
+          const differs =
+            name !== "priority" && writeExactJson([first[name]]) !== writeExactJson([second[name]]);
+          const other = await CLEAR_FORMS.submit?.(system, { ...first, [name]: second[name] });
+          expect([name, other !== task_id]).toEqual([name, differs]);
+        }
+      });
+      await fc.assert(apart, { numRuns: 3 });
+    },
+  );
 });
 
 describe("the return value of a Noir program", () => {
@@ -305,7 +320,7 @@ describe("the return value of a Noir program", () => {
     ]);
   });
 
-  test("is not dropped where nothing on this machine says that it is public", async () => {
+  test("isn't silently dropped from a sealed input that doesn't declare it public", async () => {
     const input = { a: SECRET, return: [41, 42] };
     const args = ["noir-private", JSON.stringify(input), "--seal", key.recipient];
     await expect(submit(...args)).rejects.toThrow("add --public return");
@@ -321,7 +336,7 @@ describe("the return value of a Noir program", () => {
     }
   });
 
-  test("is pinned by the file input, also a sealed one", async () => {
+  test("is pinned by an input file, even a sealed one", async () => {
     const file = ["--file", `input=${written("Prover.toml", TOML)}`];
     for (const flags of [file, [...file, "--seal", key.recipient, "--public", "n"]])
       expect(await signalsOf(await submitted("noir", '{"n":391}', ...flags))).toEqual(["391", "41"]);
@@ -338,7 +353,7 @@ describe("the return value of a Noir program", () => {
 describe("a sealed task", () => {
   const HIDDEN = "55501234987";
 
-  test("has only the public fields of a structure in the clear", async () => {
+  test("reveals only the public fields of a struct", async () => {
     const flags = ["--seal", key.recipient, "--public", "Root,Tx"];
     const task_id = await submitted(
       "gnark",
@@ -352,7 +367,7 @@ describe("a sealed task", () => {
     );
   });
 
-  test("of the library is not sent if a public name covers a secret", async () => {
+  test("isn't sent by the client library if a field declared public contains a secret", async () => {
     const bodies: string[] = [];
     const real = fetch;
     const spy = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => {
@@ -384,12 +399,15 @@ describe("a sealed task", () => {
     ["noir", { n: 1, a: HIDDEN }, "a"],
     ["zkvm", { key: HIDDEN }, "key"],
     ["external", { key: HIDDEN }, "key"],
-  ])("of %s is refused with any other clear input", async (circuit, input, name) => {
-    const { sealed } = await seal(circuit, { input }, { recipient: key.recipient });
-    await expect(client.tasks.submit(circuit, { input, sealed })).rejects.toThrow(
-      `input.${name} is not a public signal`,
-    );
-  });
+  ])(
+    "for %s is rejected if its cleartext input contains anything but public signals",
+    async (circuit, input, name) => {
+      const { sealed } = await seal(circuit, { input }, { recipient: key.recipient });
+      await expect(client.tasks.submit(circuit, { input, sealed })).rejects.toThrow(
+        `input.${name} is not a public signal`,
+      );
+    },
+  );
 });
 
 test.each([
@@ -405,12 +423,12 @@ test.each([
   expect((await client.tasks.batch([{ circuit, ...body }])).items).toMatchObject([{ problem: refusal }]);
 });
 
-test("the empty fields of a Go struct without tags lose nothing, and are only warnings", async () => {
+test("empty fields from a Go struct without JSON tags cause only warnings", async () => {
   const body = { input: { go: 1 }, After: null, Files: {} };
   expect((await client.tasks.submit("external", body)).warnings).toHaveLength(2);
 });
 
-test("inputs beside a field input are refused, with both meanings", async () => {
+test("stray fields next to `input` are rejected, and the error suggests both possible fixes", async () => {
   const lines = '{"block":101,"input":{"chain":1}}\n{"block":102,"input":{"chain":1}}\n';
   const meanings =
     /has "block" next to "input".*write \{"input":\{"block":…,"input":…\}\}\. Otherwise, remove it/;
@@ -449,7 +467,7 @@ test.each([
     expect(await client.tasks.submit("external", { input: { limit } })).toMatchObject({ status: "cached" });
 });
 
-test("--each refuses a table in one line that says how to convert it", async () => {
+test("--each rejects a CSV file with a one-line error that explains how to convert it", async () => {
   await expect(
     submit("external", "--each", written("sheet.csv", "\uFEFFlimit;balance\r\n1;100\r\n2;200\r\n")),
   ).rejects.toThrow(
@@ -457,7 +475,7 @@ test("--each refuses a table in one line that says how to convert it", async () 
   );
 });
 
-test("gnark gets a number above 2^53 with all its digits, and may return public inputs in hexadecimal", async () => {
+test("gnark receives numbers above 2^53 at full precision, and may return public inputs in hexadecimal", async () => {
   const { vk, proof, public: witness } = gnarkVector("0.16-groth16-plain");
   const hex = (witness.slice(26).match(/.{64}/g) ?? []).map((word) => `0x${word}`);
   const decimals = hex.map((word) => BigInt(word).toString());
@@ -488,7 +506,7 @@ test("gnark gets a number above 2^53 with all its digits, and may return public 
     public_inputs: hex,
   });
   expect(verdict.body).toMatchObject({ valid: true });
-  // The tools of circom would round it.
+  // A circom circuit rejects such a number, because circom's tools would round it.
   for (const request of [
     `{"input":{"n":1,"salt":${LARGE}}}`,
     `{"input":{"n":1},"expect":{"digest":${LARGE}}}`,

@@ -1,4 +1,7 @@
-/** A group has everything that it acknowledged after all its processes were killed at once. */
+/**
+ * Tests that every acknowledged write survives when all of the cluster's processes are killed at the same
+ * time.
+ */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { History } from "../../src/api/history.ts";
 import type { Proved } from "../../worker-sim/contract/prover.ts";
@@ -33,7 +36,10 @@ async function everything(prefix: string): Promise<unknown> {
   };
 }
 
-/** Tasks by circuit in the last day: submitted, completed and failed, and the number of measured times. */
+/**
+ * Sums the last day's history for each circuit: tasks submitted, completed and failed, and the number of
+ * timing samples.
+ */
 async function workAt(prefix: string): Promise<readonly unknown[]> {
   const { status, body } = await cluster.json<History>(`${prefix}/api/v1/history?consistency=stale`);
   expect(status).toBe(200);
@@ -61,7 +67,8 @@ describe("after a restart of all processes", () => {
     await worker.complete(done.lease_id, completed.proved);
     const failed = await submitTask(cluster);
     await worker.fail((await worker.takeOne()).lease_id);
-    // Before the failed one, which is due again after a second.
+    // Use a high priority to lease this task ahead of the failed one, which becomes available again after a
+    // second.
     await submitTask(cluster, { priority: 9 });
     const lease = await worker.takeOne();
     held = lease.lease_id;
@@ -69,7 +76,7 @@ describe("after a restart of all processes", () => {
     for (let count = 0; count < 5; count++) {
       await cluster.post("/events", event("Before", { count }), { "idempotency-key": `before-${count}` });
     }
-    // Otherwise the end of the backoff could change the task between the two reads.
+    // Wait out the backoff, so that the task doesn't change between the reads before and after the restart.
     await eventually(
       "its backoff is over",
       async () => (await taskOf(cluster, failed)).waiting?.for === "turn",
@@ -93,11 +100,11 @@ describe("after a restart of all processes", () => {
     ]);
   });
 
-  test("terms and logs continue", async () => {
+  test("the term and the log index keep increasing", async () => {
     await settled(cluster);
     const { body } = await cluster.json("/status");
     expect(body.current_term).toBeGreaterThan(indexes.term);
-    // The new leader's barrier, and one for every election that it may have taken.
+    // Each new leader appends a barrier entry, and there may have been several elections.
     expect(body.last_log_index).toBeGreaterThan(indexes.last);
     expect(cluster.names).toContain(await leaderOf(cluster));
   });
@@ -111,7 +118,7 @@ describe("after a restart of all processes", () => {
     expect(await taskOf(cluster, body.task_id ?? "")).toMatchObject({ status: "completed" });
   });
 
-  test("repeated completions, task contents and idempotency keys are recognised", async () => {
+  test("duplicate completions, task contents and idempotency keys are still recognized", async () => {
     const again = await worker.complete(completed.lease_id, completed.proved);
     expect(again.body).toMatchObject({ status: "completed", duplicate: true });
     const { body: task } = await cluster.json(`/api/v1/tasks/${completed.lease_id.split(".")[0]}`);

@@ -1,4 +1,7 @@
-/** The objects that a cluster leaves behind when another `CLUSTER_ID` is deployed over it, on real workerd. */
+/**
+ * Tests erasing the Durable Objects that are left behind when a Worker is redeployed with a new `CLUSTER_ID`,
+ * on real workerd.
+ */
 import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -30,7 +33,7 @@ test("an operator erases all replicas of an earlier cluster, and never those of 
   await cluster.stop();
   expect(await filesWithSecret(directory)).toBeGreaterThanOrEqual(4);
 
-  // workerd has no jurisdictions, and ignores the variable.
+  // workerd doesn't support jurisdictions, so JURISDICTION has no effect here.
   cluster = await startCluster({ directory, variables: { CLUSTER_ID: "new", JURISDICTION: "eu" } });
   await ready(cluster);
   await cluster.post("/events", event("Noted", {}));

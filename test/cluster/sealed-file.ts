@@ -1,6 +1,9 @@
 /**
- * `npm run trial -- sealed-file [BYTES]`: a file of 1 GB goes sealed to an external command, and comes back as its sealed result. Neither the
- * command line nor the pool may need much more memory for it than for a small one. It needs Linux, and five times the size on disk.
+ * Checks that sealed files are streamed. It sends a sealed 1 GB file to an external command and gets it back
+ * as a sealed result. Neither the CLI nor the pool may use much more memory than for a small file.
+ *
+ * Usage: `npm run trial -- sealed-file [BYTES]`. Requires Linux, and free disk space of five times the file's
+ * size.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -15,7 +18,7 @@ import { startCluster } from "../../testing/index.ts";
 const BYTES = Number(process.argv[2] ?? 1e9);
 const GROWTH_MB_MAX = 300;
 
-/** Zero once the process has ended. */
+/** Returns the process's peak resident memory in MB, or zero if it has exited. */
 function peakMb(pid: number | string | undefined): number {
   try {
     return Math.round(

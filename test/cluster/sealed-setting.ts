@@ -15,12 +15,15 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
 
-/** Every secret input has these digits. */
+/** A marker that every private input contains, so that tests can search for leaks. */
 export const SECRET = "73105928461977";
 
 const PREIMAGE = fileURLToPath(new URL("../../worker-sim/circuits/preimage/preimage", import.meta.url));
 
-/** Counts its runs, and quotes its input wherever a careless prover would. Its result is its input and its file. */
+/**
+ * A careless prover that prints its input to stderr. It counts its runs, and returns its input followed by
+ * its `data` file.
+ */
 const ECHO = `
 const fs = require("node:fs");
 const [runs, input, output, files] = process.argv.slice(1);
@@ -30,7 +33,10 @@ console.error(text);
 if (text.includes("refuse")) process.exit(65);
 fs.writeFileSync(output, text + (fs.existsSync(files + "/data") ? fs.readFileSync(files + "/data", "utf8") : ""));`;
 
-/** Stays between proofs, and fails each with all inputs that it has seen. */
+/**
+ * A long-running prover that fails every task with an error containing all the inputs that it has seen so
+ * far.
+ */
 const GOSSIP = `
 let seen = "";
 require("node:readline").createInterface({ input: process.stdin }).on("line", (path) => {
@@ -75,7 +81,7 @@ export async function startSetting() {
     return at(name);
   }
 
-  /** The output of the command, with its error as the last line. */
+  /** Runs a CLI command in-process. Returns its exit code and output, with any error as the last line. */
   async function troika(
     ...args: readonly string[]
   ): Promise<{ readonly code: number; readonly text: string }> {
@@ -132,7 +138,10 @@ export async function startSetting() {
     async ended(circuit: string, body: object): Promise<TaskAnswer> {
       return client.tasks.get((await client.tasks.submit(circuit, body)).task_id, { wait: 25 });
     },
-    /** Checks the wire, an export, the disks of cluster and pool, and the logs of both. */
+    /**
+     * Checks that no secret appears in the recorded traffic, in an export, or in the files or logs of the
+     * cluster and the pool.
+     */
     async expectNoSecret(): Promise<void> {
       expect(await troika("export", at("backup.jsonl"))).toMatchObject({ code: 0 });
       const places = {

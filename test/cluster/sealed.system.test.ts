@@ -1,4 +1,4 @@
-/** Sealed tasks with the commands of the guide and the program `age`. */
+/** Tests the guide's commands for sealing a task with the `age` CLI. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -13,7 +13,7 @@ let recipient: string;
 
 const shell = (script: string) => sealingShell(setting, recipient, script);
 
-describe.skipIf(!hasAge)("sealed tasks with the program age", { timeout: 120_000 }, () => {
+describe.skipIf(!hasAge)("sealed tasks with the age CLI", { timeout: 120_000 }, () => {
   beforeAll(async () => {
     setting = await startSetting();
     recipient = await shell("age-keygen -o pool.key && age-keygen -y pool.key");
@@ -21,7 +21,7 @@ describe.skipIf(!hasAge)("sealed tasks with the program age", { timeout: 120_000
   }, 120_000);
   afterAll(() => setting?.close());
 
-  test("age seals a task with a file as the guide shows, the pool proves it, and age opens the result", async () => {
+  test("the guide's age commands seal a task with a file, and decrypt its result once the pool has proved it", async () => {
     const [, script = ""] = /## Seal a task with age[\s\S]*?```bash\n([\s\S]*?)```/.exec(guide) ?? [];
     setting.written("input.json", `{"n":${SECRET}1234567890}`);
     setting.written("trace.bin", SECRET);
@@ -29,5 +29,5 @@ describe.skipIf(!hasAge)("sealed tasks with the program age", { timeout: 120_000
     expect(readFileSync(setting.at("receipt"), "utf8")).toBe(`{"n":${SECRET}1234567890}${SECRET}`);
   });
 
-  test("the secret is in no request, log, export or store", () => setting.expectNoSecret());
+  test("the secret doesn't appear in any request, log, export or store", () => setting.expectNoSecret());
 });

@@ -1,4 +1,7 @@
-/** Sealed tasks from the command line and the client to real provers. The last test looks for the secret of all that came before. */
+/**
+ * End-to-end tests of sealed tasks, from the CLI and the client to real provers. The last test checks that
+ * none of the earlier ones leaked the secret.
+ */
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { poseidon2 } from "poseidon-lite";
@@ -22,7 +25,7 @@ const INPUT = { preimage: [SECRET, "8"], context: "5" };
 const DIGEST = String(poseidon2([BigInt(SECRET), 8n]));
 
 let setting: Setting;
-/** The pool has both keys, as during a rotation. */
+/** The pool's new and old public keys. It accepts both, as it would during a key rotation. */
 let recipient: string;
 let older: string;
 let mine: { readonly identities: Identities; readonly result_to: string };
@@ -94,10 +97,10 @@ test("a circom circuit is proved from a sealed input, inline and in a file, with
   expect(JSON.parse(filed.text)).toMatchObject({ public_inputs: [DIGEST, "5"], sealed_to: older });
 });
 
-test("an external command gets exact numbers and its file, and only the submitter's key opens the result", async () => {
+test("an external command receives exact numbers and its file, and only the submitter's key decrypts the result", async () => {
   const { troika, at } = setting;
   const input = `{"n":${SECRET}1234567890}`;
-  // More than one piece of the stream, whose end is that of a chunk of age.
+  // Large enough to span several stream reads, and ending exactly on an age chunk boundary.
   const data = SECRET.padEnd(16, ".").repeat(2 ** 16 + 2 ** 12);
   const flags = ["--file", `data=${setting.written("data.txt", data)}`, "--identity", at("my.key")];
   const { task_id } = JSON.parse(
@@ -113,7 +116,7 @@ test("an external command gets exact numbers and its file, and only the submitte
   expect(globSync("*", { cwd: at("other") })).toEqual(["result.bin.age"]);
 });
 
-test("the client seals items of a batch, equal bodies are one task, and it opens the result", async () => {
+test("the client can submit a sealed task in a batch and decrypt its result, and identical bodies are deduplicated", async () => {
   const { client, at } = setting;
   const body = await sealEcho({ input: { a: BigInt(SECRET), n: new ExactNumber("18446744073709551615") } });
   const { items } = await client.tasks.batch([{ circuit: "echo", ...body }]);
@@ -128,7 +131,7 @@ test("the client seals items of a batch, equal bodies are one task, and it opens
   ]);
 });
 
-test("a copied envelope is refused before any prover runs, alike for a right and a wrong guess", async () => {
+test("an envelope copied to another task fails before any prover runs, without revealing whether a guess was right", async () => {
   const [data, other] = [await sealedFile(SECRET), await sealedFile("other")];
   const { files, ...echo } = await sealEcho({ input: { secret: "1", a: 1 }, files: { data } });
   const hash = await seal("hash", { input: INPUT }, { recipient, public: ["context"] });
@@ -161,7 +164,7 @@ test("a copied envelope is refused before any prover runs, alike for a right and
   expect(await setting.ended("hash", pinned)).toMatchObject({ status: "completed" });
 });
 
-test("an envelope that was changed, cut or badly written fails once, and says why", async () => {
+test("a modified, truncated or malformed envelope fails on the first attempt, with the reason", async () => {
   const { envelope } = (await sealEcho({ input: { secret: SECRET } })).sealed;
   const lines = envelope.split("\n");
   const changed = lines.with(5, [...(lines[5] ?? "")].reverse().join("")).join("\n");
@@ -187,7 +190,7 @@ test("an envelope that was changed, cut or badly written fails once, and says wh
   expect(setting.runs()).toBe(runs);
 });
 
-test("the cluster gets only the code of a failure, also of a later task of the same program", async () => {
+test("the cluster receives only a sealed task's error code, and the same applies to later tasks of that prover process", async () => {
   const sealing = { recipient, result_to: recipient };
   for (const circuit of ["echo", "gossip"]) {
     const { error } = await setting.ended(
@@ -199,7 +202,7 @@ test("the cluster gets only the code of a failure, also of a later task of the s
   expect((await setting.ended("gossip", { input: { clear: 1 } })).error).toMatch(/has proved sealed tasks/);
 });
 
-test("a task waits for a worker with its key and says so, and troika/pool logs its error only on request", async () => {
+test("a task reports that it is waiting for a worker with its key, and troika/pool logs its error only on request", async () => {
   const { client, at, written, url } = setting;
   const { identity, recipient: third } = await newIdentity();
   const body = await seal(
@@ -231,7 +234,7 @@ test("a task waits for a worker with its key and says so, and troika/pool logs i
   expect(lines).toContain("no proof for private");
 });
 
-test("submit --each continues from its journal, and proves nothing twice", async () => {
+test("submit --each resumes from its journal without proving anything twice", async () => {
   const { troika, at, written, client } = setting;
   const lines = [1, 2, 1].map((n) => `{"n":${n},"secret":"${SECRET}"}`);
   const args = [
@@ -252,7 +255,8 @@ test("submit --each continues from its journal, and proves nothing twice", async
   expect(results.map((path) => readFileSync(path, "utf8"))).toEqual(lines.map((line) => line + SECRET));
   expect([setting.runs() - runs, (await client.tasks.list({ tag: "many" })).items.length]).toEqual([2, 2]);
 
-  // A run has ended after the cluster had accepted a body, and before the journal had the id of its task.
+  // Simulate a run that was interrupted after the cluster accepted a task, but before the journal recorded
+  // its ID.
   const [entry = "", ...others] = globSync(at("many", ".troika-each", "*.sealed"));
   const sent = { body: await sealEcho({ input: { n: 3 } }), idempotency_key: "interrupted" };
   const { task_id } = await client.tasks.submit("echo", sent.body, sent);
@@ -266,7 +270,7 @@ test("submit --each continues from its journal, and proves nothing twice", async
   ]);
 });
 
-test("submit --each --as-file seals each file, gives no names, and continues from its journal", async () => {
+test("submit --each --as-file seals each file, leaves the tasks unnamed, and resumes from its journal", async () => {
   const { troika, at, written, client } = setting;
   mkdirSync(at("folder"));
   for (const name of ["a", "b"]) written(`folder/${name}.bin`, name + SECRET);
@@ -281,7 +285,7 @@ test("submit --each --as-file seals each file, gives no names, and continues fro
   );
 });
 
-test("what cannot be sealed is refused with the reason, and a mistake sends no secret", async () => {
+test("unsupported uses of sealing are rejected with a reason, and mistakes don't leak the secret", async () => {
   const { client, troika, cluster } = setting;
   const { sealed } = await sealEcho({});
   const { verifying_key } = await client.circuits.get("preimage");
@@ -334,7 +338,7 @@ test("what cannot be sealed is refused with the reason, and a mistake sends no s
   for (const [args, reason] of mistakes) expect((await troika("submit", ...args)).text).toMatch(reason);
 });
 
-test("the secret is in no request, log, export or store, and no longer on the pool's disk", async () => {
+test("the secret doesn't appear in any request, log, export or store, and is gone from the pool's disk", async () => {
   expect(existsSync(setting.at("pool", "held"))).toBe(true);
   await setting.expectNoSecret();
 });

@@ -1,4 +1,7 @@
-/** Requests that arrive together share a call to the leader. They must not share their fates. */
+/**
+ * The router batches concurrent writes into one call to the leader. These tests check that a problem with one
+ * write doesn't affect the rest of its batch.
+ */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, leaderOf, ready, startCluster } from "./harness.ts";
 
@@ -11,8 +14,8 @@ afterAll(() => cluster.stop());
 
 const leaves = (nth: number) => ({ leaves: [`0x${nth.toString(16)}`, "0x2"], leaf_index: 0 });
 
-test("clients that disconnect take no write of another client with them", async () => {
-  // Each write now takes 0.1 s, so most clients disconnect while their call is under way.
+test("clients that disconnect don't cause other clients' writes to fail", async () => {
+  // Each write now takes 0.1 s, so most of the disconnects happen while a call is in flight.
   for (const replica of cluster.names) {
     const { status } = await cluster.post(`/api/v1/faults/${replica}`, { action: "degrade", delay_ms: 50 });
     expect(status).toBe(200);

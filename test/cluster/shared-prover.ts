@@ -1,4 +1,7 @@
-/** One prover for all test files of a process, with which it ends. To start one costs more than a proof. */
+/**
+ * A prover that all test files in a process share, because starting one takes longer than a proof. It exits
+ * with the process.
+ */
 import { createProver } from "../../worker-sim/prover/thread-prover.ts";
 
 export const prover = createProver({ threads: 1, cores: 1 });

@@ -1,7 +1,7 @@
 /**
- * Where workerd's own SQLite differs from SQLite in Node: a cursor that was left before its end keeps its table locked,
- * rows written are counted in its own way, and numbers lose their last digits when they are read. The real class, in a
- * Durable Object of its own.
+ * Runs the real `TableSet` in a Durable Object, to cover the ways in which workerd's SQLite differs from
+ * Node's. An unfinished cursor keeps its table locked, written rows are counted differently, and large
+ * integers lose precision when read.
  */
 import { build } from "esbuild";
 import { expect, test } from "vitest";
@@ -67,8 +67,8 @@ test("reads in full chunks leave no table locked, and records that share a row a
     expect(JSON.parse(text)).toEqual({
       chunks: [5, 5, 5],
       tables: 0,
-      // One for each record that has its place alone; with others also the list of them, the first time the other one
-      // too.
+      // A record with a unique row key takes one row write. If keys collide, the list of colliding records is
+      // written too, and the first collision also moves the existing record.
       rows: [1, 1, 3, 2, 2, 2, 0, 2],
       many: 11 + 1 + 3 + 2 + 30,
       read: ["e30", "e31", "e32", null],

@@ -39,7 +39,7 @@ describe.concurrent("a replica that has lost its storage", () => {
       expect(leader).not.toBe("coordinator-2");
       const { body: before } = await cluster.json(`/replicas/${leader}/status`);
       await cluster.fault(leader, "reset");
-      // The replica answers before it resets, so a quick write could still commit in the old term.
+      // The replica responds before it resets, so a quick write could still commit in the old term.
       await eventually("the term has ended", async () => {
         await cluster.json("/events");
         return Number((await cluster.json("/status")).body.current_term) > Number(before.current_term);
@@ -63,7 +63,7 @@ describe.concurrent("a replica that has lost its storage", () => {
     expect(await write(cluster, "Restarted")).toBe(6);
   });
 
-  test("does not found a second group, even if it is the first replica", async (context) => {
+  test("doesn't bootstrap a second cluster, even if it is the first replica", async (context) => {
     const cluster = await ownCluster(context);
     await write(cluster, "Before");
     await settled(cluster);
@@ -94,7 +94,7 @@ describe.concurrent("a replica that has lost its storage", () => {
   });
 });
 
-test.concurrent("a group that has lost all storage is founded again with a new id", async (context) => {
+test.concurrent("a cluster that has lost all its storage bootstraps again with a new ID", async (context) => {
   const cluster = await ownCluster(context);
   await write(cluster, "Before");
   await cluster.restart(() => loseStorage(cluster, cluster.names));

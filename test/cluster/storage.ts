@@ -1,20 +1,20 @@
-/** The replicas' SQLite files, looked at and deleted while no process holds them. */
+/** Helpers that inspect and delete the replicas' SQLite files while the cluster is down. */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { recordsOf } from "../support/records.ts";
 import type { Cluster } from "./harness.ts";
 
-/** Deletes everything that these replicas have stored, as if their disks were gone. Only while the cluster is down. */
+/** Simulates disk loss by deleting these replicas' databases. The cluster must be down. */
 export async function loseStorage(cluster: Cluster, replicas: readonly string[]): Promise<void> {
   for (const name of replicas) {
     const path = await databaseOf(cluster.directory, name);
-    // Closing a database may have removed what belonged to it.
+    // The WAL and shared-memory files may have been removed when the database was closed.
     for (const part of ["", "-wal", "-shm"]) await rm(path + part, { force: true });
   }
 }
 
-/** The records of a replica as of its checkpoint. `directory` holds what its process had stored. */
+/** Reads a replica's records as of its last checkpoint. `directory` is the cluster's storage directory. */
 export async function recordsIn(directory: string, replica: string): Promise<ReadonlyMap<string, string>> {
   const database = new DatabaseSync(await databaseOf(directory, replica));
   try {
@@ -24,7 +24,7 @@ export async function recordsIn(directory: string, replica: string): Promise<Rea
   }
 }
 
-/** The path of its file. */
+/** Returns the path of a replica's SQLite file. */
 export async function databaseOf(directory: string, replica: string): Promise<string> {
   const files = await readdir(directory, { recursive: true });
   const databases = files.filter((file) => /\b[0-9a-f]{64}\.sqlite$/.test(file));
@@ -38,11 +38,11 @@ export async function databaseOf(directory: string, replica: string): Promise<st
 function ownerOf(path: string): string | undefined {
   const database = new DatabaseSync(path);
   try {
-    // Miniflare keeps a bucket in such a file too.
+    // Skip databases that aren't replicas. Miniflare stores R2 buckets in similarly named files.
     if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'state'").get() === undefined)
       return undefined;
     const row = database.prepare("SELECT body FROM state WHERE key = 'identity'").get();
-    // One that was removed from the group has no name until it is asked for again.
+    // A replica that was removed from the cluster has no stored name until it is called again.
     return row === undefined ? undefined : (JSON.parse(String(row.body)) as { name?: string }).name;
   } finally {
     database.close();

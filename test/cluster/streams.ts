@@ -1,4 +1,4 @@
-/** Event streams as a client sees them: opened, read as they come, closed. */
+/** A test client for server-sent event streams, which collects events as they arrive. */
 import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { type Cluster, eventually } from "./harness.ts";
 
@@ -11,9 +11,9 @@ export interface Received {
 export interface OpenStream {
   readonly status: number;
   readonly received: readonly Received[];
-  /** The far side has ended it. */
+  /** True once the stream has closed. */
   readonly ended: boolean;
-  /** The first that is received, or has been, for which it holds. */
+  /** Returns the first event that matches `wanted`, waiting for one if necessary. */
   find(what: string, wanted: (received: Received) => boolean): Promise<Received>;
   close(): Promise<void>;
 }

@@ -1,4 +1,6 @@
 /**
+ * Tests the validation and deduplication of merkle submissions, and the roots that the router computes for
+ * them.
  */
 import { createHash } from "node:crypto";
 import { poseidon1 } from "poseidon-lite/poseidon1";
@@ -24,7 +26,7 @@ function submit<Body = Record<string, unknown>>(body: unknown): Promise<Reply<Bo
   return cluster.post<Body>(ROUTE, body);
 }
 
-describe("an invalid submission is 400 with a message that names the field", () => {
+describe("an invalid submission returns 400 with a message that identifies the field", () => {
   const index = (leaf_index: unknown) => ({ leaves: ["0x1", "0x2"], leaf_index });
   const second = (leaf: unknown) => ({ leaves: ["0x1", leaf], leaf_index: 0 });
 
@@ -88,7 +90,7 @@ describe("an invalid submission is 400 with a message that names the field", () 
     expect(reply.text).toContain("the body is not valid JSON");
   });
 
-  test("for many invalid leaves, names the first and counts the others", async () => {
+  test("reports the first of several invalid leaves, and counts the rest", async () => {
     const { body } = await submit<ProblemBody>({ leaves: ["x", "0x1", "y", "z"] });
     expect(body.detail).toMatch(/^leaves\[0\] contains "x".*\(and 2 more\)$/);
     expect(body.errors?.map(({ pointer }) => pointer)).toEqual(["/leaves/0", "/leaves/2", "/leaves/3"]);
@@ -100,7 +102,7 @@ describe("an invalid submission is 400 with a message that names the field", () 
   });
 });
 
-test("an accepted submission is 202 with the URL of its task", async () => {
+test("an accepted submission returns 202 with the task's URL", async () => {
   const { status, body, headers } = await submit<Record<string, unknown>>({ leaves: ["0xacce97"] });
   expect(status).toBe(202);
   expect(Object.keys(body)).toEqual(["success", "task_id", "status", "message", "request_id"]);
@@ -108,7 +110,7 @@ test("an accepted submission is 202 with the URL of its task", async () => {
   expect(headers.get("location")).toBe(`/api/v1/tasks/${body.task_id}`);
 });
 
-describe("the same content again", () => {
+describe("resubmitting the same content", () => {
   async function cachedBy(first: object, again: object): Promise<boolean> {
     const fresh = await submit(first);
     expect(fresh.status).toBe(202);
@@ -122,12 +124,12 @@ describe("the same content again", () => {
     return true;
   }
 
-  test("is 200, a hit, and the same task", async () => {
+  test("returns the same task, with 200 and X-Cache: HIT", async () => {
     const task = { leaves: ["0xa1", "0xa2"], leaf_index: 1 };
     expect(await cachedBy(task, task)).toBe(true);
   });
 
-  test("means the same bytes: 0x1 equals 0x01, but not 0x0001", async () => {
+  test("compares leaves as bytes, so 0x1 matches 0x01 but not 0x0001", async () => {
     expect(await cachedBy({ leaves: ["0x1"] }, { leaves: ["0x01"], leaf_index: 0 })).toBe(true);
     expect((await submit({ leaves: ["0x0001"] })).status).toBe(202);
     expect(await cachedBy({ leaves: ["0xABC"] }, { leaves: ["0abc"] })).toBe(true);
@@ -137,14 +139,14 @@ describe("the same content again", () => {
     expect(await cachedBy({ leaves: ["b3"] }, { leaves: ["b3", "00"] })).toBe(false);
   });
 
-  test("returns the first task with its own options, except that a higher priority raises it", async () => {
+  test("keeps the original task's options, but can raise its priority", async () => {
     const leaves = ["0xc1"];
     expect(await cachedBy({ leaves, priority: 5, tags: ["first"] }, { leaves, priority: 9 })).toBe(true);
     const { body } = await submit({ leaves });
     expect(await taskOf(cluster, String(body.task_id))).toMatchObject({ priority: 9, tags: ["first"] });
   });
 
-  test("200 times at once creates one task", async () => {
+  test("200 times concurrently creates only one task", async () => {
     const replies = await Promise.all(
       Array.from({ length: 200 }, () => submit({ leaves: ["0xd1", "0xd2"], leaf_index: 0 })),
     );
@@ -155,7 +157,7 @@ describe("the same content again", () => {
 });
 
 describe("trees of every shape are accepted with the right root", () => {
-  /** All 1,024 places and every inner node, from the definition. */
+  /** A reference implementation that computes the root of the tree, padded to 1,024 leaves. */
   function rootOf(leaves: readonly string[]): string {
     const zero: bigint[] = [];
     for (let level = 0; level < 10; level++) {
@@ -193,13 +195,13 @@ describe("trees of every shape are accepted with the right root", () => {
     await Promise.all(leaves.map((_, index) => expectAccepted(leaves, index, root)));
   });
 
-  test.each([256, 1000])("%i leaves, with the first, the last and others", async (count) => {
+  test.each([256, 1000])("%i leaves, with the first, second, middle and last index", async (count) => {
     const leaves = Array.from({ length: count }, (_, i) => `0x${(i + count).toString(16).padStart(64, "f")}`);
     const root = rootOf(leaves);
     for (const index of [0, 1, count / 2, count - 1]) await expectAccepted(leaves, index, root);
   });
 
-  test("any value of up to 32 bytes is a valid leaf, also above the field order", async () => {
+  test("any value of up to 32 bytes is a valid leaf, even above the field order", async () => {
     const leaves = [`0x${"ff".repeat(32)}`, `0x${"00".repeat(32)}`, "0x00"];
     await expectAccepted(leaves, 0, rootOf(leaves));
   });

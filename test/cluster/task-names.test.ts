@@ -1,4 +1,7 @@
-/** A task's name is for people: it is kept and shown as it came, and decides nothing. */
+/**
+ * Tests task names, which are for display only. They are stored and returned verbatim, and don't affect how a
+ * task is processed.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { newIdentity, seal } from "../../src/client/sealed.ts";
@@ -18,7 +21,7 @@ afterAll(() => cluster.stop());
 const post = async (path: string, body: object) => (await cluster.post(`/api/v1/tasks/${path}`, body)).body;
 const nameOf = async (answer: unknown) => (await client.tasks.get(Object(answer).task_id)).name;
 
-test("every form of a submission gives a name, which tasks, lists and pipelines show", async () => {
+test("every submission route accepts a name, which appears in tasks, lists and pipelines", async () => {
   const long = "😀".repeat(100);
   const parent = await post("block", { input: { n: 1 }, name: "<b>\u001b[2J größer.bin" });
   const child = await post("block/strict", { after: { a: parent.task_id }, name: long });
@@ -35,7 +38,7 @@ test("every form of a submission gives a name, which tasks, lists and pipelines 
   expect(steps.map(({ name }) => name)).toEqual([await nameOf(parent), long]);
 });
 
-test("a duplicate keeps the first name, or none", async () => {
+test("a duplicate submission doesn't change or add a name", async () => {
   for (const [n, name] of [[3, "first"], [4]] as const) {
     const { task_id } = await post("block", { input: { n }, name });
     const again = await post("block", { input: { n }, name: "second" });
@@ -43,15 +46,18 @@ test("a duplicate keeps the first name, or none", async () => {
   }
 });
 
-test.each([7, { first: "a" }, "a".repeat(101)])("the name %j only gets a warning", async (name) => {
-  const single = await post("block", { input: { name }, name });
-  const batch = await post("batch", { items: [{ circuit: "block", input: { of_batch: name }, name }] });
-  for (const { warnings } of [single, batch])
-    expect(warnings).toEqual(["the field name was ignored: it must be a string of up to 100 characters"]);
-  expect([await nameOf(single), await nameOf(Object(batch.items)[0])]).toEqual([undefined, undefined]);
-});
+test.each([7, { first: "a" }, "a".repeat(101)])(
+  "the invalid name %j is ignored with a warning",
+  async (name) => {
+    const single = await post("block", { input: { name }, name });
+    const batch = await post("batch", { items: [{ circuit: "block", input: { of_batch: name }, name }] });
+    for (const { warnings } of [single, batch])
+      expect(warnings).toEqual(["the field name was ignored: it must be a string of up to 100 characters"]);
+    expect([await nameOf(single), await nameOf(Object(batch.items)[0])]).toEqual([undefined, undefined]);
+  },
+);
 
-test.each([null, ""])("the name %j is none", async (name) => {
+test.each([null, ""])("the name %j is treated as omitted", async (name) => {
   const answer = await post("block", { input: { name }, name });
   expect([answer.warnings, await nameOf(answer)]).toEqual([undefined, undefined]);
 });
@@ -66,7 +72,7 @@ test("a sealed task has no name", async () => {
   expect(await nameOf(answer)).toBeUndefined();
 });
 
-test("a name in a bare input stays an input, and an input that resembles it is not dropped", async () => {
+test("a `name` field in a bare input remains part of the input, and a similarly spelled field isn't dropped", async () => {
   const flags = ["--no-wait", "--json", "--url", cluster.url];
   const { output, errors } = await troika("submit", "block", '{"name":"alice"}', ...flags);
   const { task_id } = JSON.parse(output);

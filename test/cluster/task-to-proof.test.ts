@@ -1,6 +1,6 @@
 /**
- * A task from submission to its proof, only over HTTP: it is submitted, leased, really proved, verified and committed
- * on every replica, and snarkjs accepts the proof. The worker pool has its own tests.
+ * Follows one task through the HTTP API. It is submitted, leased, proved for real, verified and committed on
+ * every replica, and snarkjs accepts the proof. The pool has its own tests.
  */
 import { groth16 } from "snarkjs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -211,7 +211,7 @@ describe("a repeated completion", () => {
     expect(body).toMatchObject({ status: "completed", task_id, duplicate: true });
   });
 
-  test("with another proof, valid or not, is 409, and the first proof stays", async () => {
+  test("with a different proof, valid or not, returns 409 and keeps the first proof", async () => {
     const another = await prove(prover, offer);
     expect(another.proof).not.toEqual(proved.proof);
     for (const proof of [another.proof, { ...proved.proof, pi_a: ["1", "2", "1"] }, null]) {

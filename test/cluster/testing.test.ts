@@ -1,11 +1,11 @@
-/** `troika/testing` from the sources. test/package runs it from the installed package, with a pool. */
+/** Tests `troika/testing` from source. test/package tests the installed package, including a pool. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../../testing/index.ts";
 
-test("a task outlives the leader, and a later cluster finds it in the same directory", async () => {
+test("a task survives a leader failure, and is still there when a new cluster uses the same directory", async () => {
   const directory = await mkdtemp(join(tmpdir(), "troika state "));
   onTestFinished(() => rm(directory, { recursive: true }));
   const cluster = await startCluster({ directory });
@@ -25,7 +25,7 @@ test("a task outlives the leader, and a later cluster finds it in the same direc
   expect(await later.client.tasks.get(task_id)).toMatchObject({ status: "pending" });
 });
 
-test("a wrong variable of the Worker or of the pool is named", async () => {
+test("the error identifies an invalid Worker or pool setting", async () => {
   await expect(startCluster({ variables: { REPLICAS: "many" } })).rejects.toThrow("REPLICAS");
   await expect(startCluster({ pool: { CONCURRENCY: "many" } })).rejects.toThrow('CONCURRENCY is "many"');
 });

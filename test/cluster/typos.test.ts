@@ -1,4 +1,7 @@
-/** A misspelt field does no harm: it is refused where ignoring it gives a wrong result, and named in `warnings` elsewhere. */
+/**
+ * Tests misspelled fields. A request is rejected if ignoring the field would give a wrong result. Otherwise,
+ * the field is reported in `warnings`.
+ */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { troika } from "../cli/in-process.ts";
 import { type Cluster, event, ready, startCluster } from "./harness.ts";
@@ -39,7 +42,7 @@ test("dry_run in the query is refused", async () => {
 });
 
 test.each(["expected", "Expect", "exepct", "expected_output"])(
-  "%s for expect is refused, also in a batch",
+  "rejects %s as a misspelling of `expect`, including in a batch",
   async (name) => {
     const item = { input: { n: 1 }, [name]: { prefix: "0x01" } };
     const refusal = { status: 400, detail: expect.stringContaining("did you mean expect?") };
@@ -54,26 +57,23 @@ test.each(["expected", "Expect", "exepct", "expected_output"])(
   },
 );
 
-test.each(["parents", "depends_on", "Dependencies"])("%s for after is refused", async (name) => {
+test.each(["parents", "depends_on", "Dependencies"])("rejects %s and suggests `after`", async (name) => {
   const { body } = await cluster.post("/api/v1/tasks/program", { input: {}, [name]: [task.slice(-36)] });
   expect(body).toMatchObject({ status: 400, detail: expect.stringContaining("did you mean after?") });
 });
 
-test("inputs that stand outside input are refused where the task has none, because two steps would become one task", async () => {
+test("rejects stray fields on a task without `input`, because ignoring them could merge two pipeline steps", async () => {
   const after = { left: task.slice(-36) };
   const { body } = await cluster.post("/api/v1/tasks/program", { after, payload: { block: 7 } });
   expect(body).toMatchObject({ status: 400, detail: expect.stringContaining('inside "input"') });
 });
 
-test.each(["after", "files", "expect", "After"])(
-  "%s beside the items of a batch is refused",
-  async (name) => {
-    const items = [{ circuit: "program", input: { name } }];
-    const { body } = await cluster.post("/api/v1/tasks/batch", { items, [name]: { left: task.slice(-36) } });
-    expect(body).toMatchObject({ status: 400, detail: `${name.toLowerCase()} belongs in each of the items` });
-    expect((await cluster.post("/api/v1/tasks/batch", { items, [name]: null })).status).toBe(200);
-  },
-);
+test.each(["after", "files", "expect", "After"])("rejects %s at the top level of a batch", async (name) => {
+  const items = [{ circuit: "program", input: { name } }];
+  const { body } = await cluster.post("/api/v1/tasks/batch", { items, [name]: { left: task.slice(-36) } });
+  expect(body).toMatchObject({ status: 400, detail: `${name.toLowerCase()} belongs in each of the items` });
+  expect((await cluster.post("/api/v1/tasks/batch", { items, [name]: null })).status).toBe(200);
+});
 
 test.each([
   ["/api/v1/tasks/merkle", { leaves: ["5"], parents: ["a"] }, [/field parents/]],
@@ -93,13 +93,13 @@ test.each([
   ["/api/v1/tasks?stauts=failed", undefined, [/mean status\?/]],
   ["/api/v1/operations?aftr=1", undefined, [/mean after\?/]],
   ["/api/v1/cluster?x=1", undefined, [/one voter/, /parameter x/]],
-])("%s accepts other unknown names and lists them", async (path, sent, warnings) => {
+])("%s accepts harmless unknown fields and warns about them", async (path, sent, warnings) => {
   const { status, body } = await (sent === undefined ? cluster.json(path) : cluster.post(path, sent));
   expect(status).toBeLessThan(300);
   expect(body.warnings).toEqual(warnings.map((pattern) => expect.stringMatching(pattern)));
 });
 
-test("the command line shows warnings apart from its output", async () => {
+test("the CLI prints warnings to stderr, separately from its output", async () => {
   const input = '{"leaves":["4"],"priorty":1}';
   const { output, errors } = await troika(
     "submit",

@@ -1,7 +1,7 @@
 /**
- * Some provers disappear with their leases, some return invalid proofs, and some are so slow that another prover has
- * the task by then, all at the same time. In the end every submission is one task with one result, and the list of
- * attempts is correct. Proofs are those of the circuit that needs none; periods are short.
+ * Runs several unreliable provers at the same time. One disappears with its leases, one returns invalid
+ * proofs, and one responds only after its tasks were reassigned. Every task must end up with exactly one
+ * result and a correct attempt history. The test uses the noop circuit and short leases.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
@@ -30,7 +30,7 @@ async function worker(id: string, slots: number): Promise<TestProver> {
   return made;
 }
 
-test("every submission gets exactly one result although workers disappear, send invalid proofs or are late", async () => {
+test("every task gets exactly one result, even if workers disappear, send invalid proofs or respond late", async () => {
   const submitted = Array.from({ length: 2 * TASKS }, async (_, at) => {
     const { status, body } = await cluster.post("/api/v1/tasks/noop", { data: `${at % TASKS}` });
     return { status, task_id: String(body.task_id) };
@@ -54,7 +54,7 @@ test("every submission gets exactly one result although workers disappear, send 
     await eventually(`${silent.worker_id} is dead`, async () => (await silent.view()).body.state === "dead");
   }
 
-  // It comes back with all its proofs at once, while others have begun: some of them are faster.
+  // The slow worker delivers all its proofs after another worker has leased some of the same tasks.
   const honest = await worker("honest", 5);
   const taken = await honest.take(5);
   const returned = await Promise.all(late.map((lease) => dawdler.complete(lease.lease_id, right(lease))));

@@ -1,13 +1,16 @@
-/** A user's backend stores what the API shows. PostgreSQL refuses NUL, and Python cannot encode a lone surrogate. */
+/**
+ * Tests that the API returns text that users' backends can store. PostgreSQL rejects NUL, and Python can't
+ * encode a lone surrogate.
+ */
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { ownCluster } from "./harness.ts";
 
-/** Python reads a byte of Latin-1 in a file's name as a lone surrogate. */
+/** A realistic bad string: Python decodes a Latin-1 byte in a file name as a lone surrogate. */
 const GIVEN = "caf\udce9 \0 😀";
 const SHOWN = "caf\ufffd \ufffd 😀";
 
-test("errors, notes and names are shown as valid Unicode without NUL, and the records stay exact", async (context) => {
+test("errors, notes and names are returned as valid Unicode without NUL, but stored verbatim", async (context) => {
   const { url } = await ownCluster(context, { variables: { MACHINE_FAULT_WAIT_MS: "3600000" } });
   const { circuits, tasks, workers } = createClient({ url });
   await circuits.put("block", { system: "external" });
@@ -30,7 +33,7 @@ test("errors, notes and names are shown as valid Unicode without NUL, and the re
   await workers.heartbeat(worker_id, { boot_id, leases: [{ lease_id, phase: "fetching", note: GIVEN }] });
   const waiting = (await tasks.get(task_id)).waiting?.reason;
   const failure = { worker_id, error_code: "exit-71", message: GIVEN };
-  // After two failures, the overview says that the circuit waits for a repair.
+  // After two machine failures, the overview reports that the circuit is waiting for a repair.
   const of_machine = { ...failure, retryable: true, cause: "machine" } as const;
   await workers.fail(lease_id, of_machine);
   await workers.fail(String((await pull())?.lease_id), of_machine);

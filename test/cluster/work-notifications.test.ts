@@ -33,7 +33,10 @@ async function worker(id: string): Promise<TestProver> {
   return made;
 }
 
-/** The client ends with its test. Once its worker is removed, it would try again and again to open a socket. */
+/**
+ * Opens a notification socket, and closes it after the test. Otherwise, the client would keep reconnecting
+ * after its worker is removed.
+ */
 async function listen(
   { worker_id, boot_id }: TestProver,
   ending = new AbortController(),
@@ -66,7 +69,7 @@ async function groupIdle(): Promise<void> {
   });
 }
 
-/** Each replica reports that the group is idle, and reading the status does not wake it. */
+/** Checks that every replica reports the cluster as idle, and that reading the status doesn't wake it. */
 async function expectIdleStatus(): Promise<void> {
   const leader = await leaderOf(cluster);
   const prefixes = ["", ...cluster.names.map((name) => `/replicas/${name}`)];
@@ -81,7 +84,7 @@ async function expectIdleStatus(): Promise<void> {
       expect((await cluster.json(`${prefix}/status`)).body).toMatchObject({ asleep: true });
       const metrics = await (await cluster.fetch(`${prefix}/metrics`)).text();
       expect(metrics).toMatch(/^consensus_asleep\{.*\} 1$/m);
-      // A follower has heard the other one only if that was a candidate shortly before.
+      // A follower has heard from the other follower only if that one was recently a candidate.
       const hearsAll = prefix === "" || prefix.endsWith(leader);
       expect(metrics).toMatch(hearsAll ? /^cluster_healthy_nodes 3$/m : /^cluster_healthy_nodes [23]$/m);
       expect((await cluster.json(`${prefix}/readyz`)).body).toMatchObject({ ready: true, asleep: true });
@@ -110,7 +113,7 @@ describe("a worker with an open notification socket", () => {
     await prover.remove();
   });
 
-  test("is notified at once if a task is already waiting", async () => {
+  test("is notified immediately if a task is already waiting", async () => {
     await submit();
     const prover = await worker("late");
     const hints = await listen(prover);
@@ -119,14 +122,15 @@ describe("a worker with an open notification socket", () => {
     await prover.remove();
   });
 
-  test("lets the group become idle, is not declared dead meanwhile, and is notified of the next task", async () => {
+  test("lets the cluster go idle, isn't declared dead in the meantime, and is notified of the next task", async () => {
     const prover = await worker("quiet");
     const hints = await listen(prover);
     await groupIdle();
     const before = started();
     await expectIdleStatus();
     expect(started()).toBe(before);
-    // The platform evicts idle objects after some seconds. A worker without heartbeats would be dead after two periods.
+    // Evict the replicas, as Cloudflare would. Then wait more than two lease periods, after which a worker
+    // without heartbeats is normally declared dead.
     await cluster.evict();
     await new Promise((resolve) => setTimeout(resolve, 2.5 * LEASE_MS));
     expect(started()).toBe(before);
@@ -158,7 +162,7 @@ describe("a worker with an open notification socket", () => {
   });
 });
 
-test("a socket that closes while the replicas are evicted starts its worker's timeout, and then the group is idle again", async () => {
+test("a worker times out if its socket closes while the replicas are evicted, and the cluster then goes idle again", async () => {
   const prover = await worker("killed");
   const killed = new AbortController();
   await listen(prover, killed);
@@ -175,7 +179,7 @@ test("a socket that closes while the replicas are evicted starts its worker's ti
   await prover.remove();
 });
 
-/** A socket whose client has disappeared: it never responds to a closing frame. */
+/** Opens a socket that never responds to a close frame, as if its client had disappeared. */
 async function openAndVanish({ worker_id, boot_id }: TestProver): Promise<Duplex> {
   const asked = request(`${cluster.url}/api/v1/workers/${worker_id}/hints?boot_id=${boot_id}`, {
     headers: {
@@ -191,9 +195,9 @@ async function openAndVanish({ worker_id, boot_id }: TestProver): Promise<Duplex
   return socket;
 }
 
-describe("a prover that disappeared without closing its sockets while the group was idle", () => {
+describe("a prover that disappeared without closing its sockets while the cluster was idle", () => {
   for (const sockets of [2, 3]) {
-    test(`does not stop a replica with the next task, with ${sockets} open sockets`, async () => {
+    test(`doesn't crash a replica when the next task arrives, with ${sockets} open sockets`, async () => {
       const prover = await worker(`vanished-${sockets}`);
       for (let opened = 0; opened < sockets; opened++) await openAndVanish(prover);
       await groupIdle();

@@ -1,4 +1,7 @@
-/** Workers that stop sending heartbeats, and their leases, with short periods. Late proofs are real. */
+/**
+ * Tests what happens to workers and their leases when heartbeats stop, using short lease periods and real
+ * proofs.
+ */
 import { describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { type Cluster, eventually, leaderOf, ownCluster } from "./harness.ts";
@@ -7,7 +10,10 @@ import { prover } from "./shared-prover.ts";
 
 const LEASE_MS = 2_000;
 const OPTIONS = { variables: { LEASE_MS: String(LEASE_MS) } };
-/** A silent worker is suspect for one period. Tests that must see that state need a period that outlasts a stall. */
+/**
+ * An unresponsive worker is suspect for only one lease period. Tests that must observe that state use this
+ * longer period, so that a stall doesn't make them miss it.
+ */
 const SUSPECT_MS = 4_000;
 const SUSPECT_OPTIONS = { variables: { LEASE_MS: String(SUSPECT_MS) } };
 
@@ -21,7 +27,7 @@ function stateOf(made: TestProver, state: string): Promise<boolean> {
   return eventually(`${made.worker_id} is ${state}`, async () => (await made.view()).body.state === state);
 }
 
-/** Beats until `condition` holds. */
+/** Sends heartbeats until `condition` holds. */
 async function beatUntil(
   made: TestProver,
   lease_ids: readonly string[],
@@ -54,7 +60,7 @@ test.concurrent("a new leader gives every worker two full periods before it decl
 });
 
 describe.concurrent("a worker that stops sending heartbeats", () => {
-  test("is suspect after one period and dead after two; its lease ends without spending an attempt", async (context) => {
+  test("is suspect after one lease period and dead after two, and its lease doesn't count as an attempt", async (context) => {
     const cluster = await ownCluster(context, SUSPECT_OPTIONS);
     const task_id = await submitTask(cluster);
     const silent = await worker(cluster, "silent");
@@ -118,7 +124,7 @@ test.concurrent("a worker keeps a lease as long as its heartbeats list it", asyn
   expect(await steady.remove()).toBe(204);
 });
 
-test.concurrent("a lease that its worker no longer lists ends after one period without spending an attempt", async (context) => {
+test.concurrent("a lease that is missing from heartbeats expires after one period, without counting as an attempt", async (context) => {
   const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster);
   const forgetful = await worker(cluster, "forgetful");
@@ -129,7 +135,7 @@ test.concurrent("a lease that its worker no longer lists ends after one period w
   expect(await forgetful.remove()).toBe(204);
 });
 
-test.concurrent("a lease that exceeds its task's run time ends and spends the attempt, even with heartbeats", async (context) => {
+test.concurrent("a lease that exceeds max_runtime_ms times out and counts as an attempt, despite heartbeats", async (context) => {
   const cluster = await ownCluster(context, OPTIONS);
   const task_id = await submitTask(cluster, { max_runtime_ms: 300, max_attempts: 1 });
   const slow = await worker(cluster, "slow");
@@ -141,7 +147,7 @@ test.concurrent("a lease that exceeds its task's run time ends and spends the at
   expect(await slow.remove()).toBe(204);
 });
 
-test.concurrent("a timeout spends its attempt, although a pool of 0.6.0 blames the machine for it", async (context) => {
+test.concurrent("a timeout counts as an attempt, even if a 0.6.0 pool blames the machine", async (context) => {
   const cluster = await ownCluster(context, { variables: { LEASE_MS: "600000", REPLICAS: "1" } });
   const words = "The time limit was reached. cudaMalloc failed: out of memory, continuing on the CPU";
   for (const [worker_id, error_code, message, attempts_spent] of [

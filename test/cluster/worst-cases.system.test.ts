@@ -1,8 +1,11 @@
-/** The worst cases that once stopped all replicas permanently. `npm run trial -- worst-cases` runs all of them. */
+/**
+ * Regression tests for the worst-case requests that used to crash all replicas permanently.
+ * `npm run trial -- worst-cases` runs the full set.
+ */
 import { expect, test } from "vitest";
 import { survive } from "./worst-cases.ts";
 
-test("the largest events, operations and errors commit, also after a restart", async () => {
+test("the cluster can still commit and restart after the largest events, operations and errors", async () => {
   const types = ["append-event", "put-operation", "fail-lease"] as const;
   expect((await survive(types)).map(({ type }) => type)).toEqual(types);
 }, 300_000);

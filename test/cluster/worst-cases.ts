@@ -1,13 +1,13 @@
 /**
- * The largest requests that the contract accepts, for every command of the state machine, on a real workerd with the
- * platform's limits: 128 MB of memory for three replicas and the router, 2 MB in a row, and a small database. All
- * replicas apply the same entries, so a request that ends one would end the group for good.
+ * Sends the largest valid request for every state machine command to a real workerd with Cloudflare's limits:
+ * 128 MB of memory for three replicas and the router, 2 MB per row, and a small database. All replicas apply
+ * the same entries, so a request that crashes one would take down the cluster permanently.
  *
- * Each kind of request is repeated until every replica has written its next two checkpoints. Then the process is killed
- * and started, and an ordinary write must be committed within 2 s.
+ * We repeat each kind of request until every replica has written two more checkpoints. Then we kill and
+ * restart the process, and an ordinary write must commit within 2 s.
  *
- * `npm run trial -- worst-cases [TYPE,TYPE]` runs all of them; `worst-cases.system.test.ts` runs a part. Two further types have
- * clusters of their own: `history` (long-history.ts) and `waits` (parallel-waits.ts).
+ * `npm run trial -- worst-cases [TYPE,TYPE]` runs all the cases, and `worst-cases.system.test.ts` runs a
+ * subset. Two more types use their own clusters: `history` (long-history.ts) and `waits` (parallel-waits.ts).
  */
 
 import { pathToFileURL } from "node:url";
@@ -26,7 +26,7 @@ const HEAP = ["--max-heap-size=128"];
 const OPERATOR = "o".repeat(64);
 const VARIABLES = {
   BENCH: "on",
-  // Writes that create something are refused at 45 % of it, and the database itself is full at the whole.
+  // Writes that create data are rejected at 45% of this size, and the database itself is full at 100%.
   STORAGE_MB: "400",
   STORAGE_LIMIT_MB: "400",
   EVENT_RETENTION: "200",
@@ -44,7 +44,7 @@ const CHECKPOINTS = 2;
 const COMMITTED_WITHIN_MS = 2_000;
 const KIND_MS_MAX = 300_000;
 
-/** A character that takes six bytes in JSON. */
+/** Returns a string of characters that each take six bytes in JSON. */
 const wide = (characters: number): string => "\u0001".repeat(characters);
 const name = (prefix: string, nth: number): string => `${prefix}-${nth}-`.padEnd(128, "n");
 const TAGS = Array.from({ length: 16 }, () => wide(64));
@@ -52,7 +52,7 @@ const MIB = 1_048_576;
 
 interface Answer {
   readonly status: number;
-  /** The fields that the scenarios read. A refusal has none of them. */
+  /** The fields that the scenarios read. Error responses have none of them. */
   readonly body: {
     readonly task_id?: string;
     readonly file_id?: string;
@@ -89,7 +89,7 @@ class Client {
       throw new Error(`${method} ${path.slice(0, 80)} does not fit the contract: ${await response.text()}`);
     this.statuses.set(status, (this.statuses.get(status) ?? 0) + 1);
     const text = await response.text();
-    // A refusal for want of room is an answer; anything else of the server's own is a finding.
+    // Overload and leadership errors are acceptable. Any other 5xx is a bug.
     if (status >= 500 && !/"code":"(overloaded|no-leader|commit-outcome-unknown)"/.test(text))
       throw new Error(`${method} ${path.slice(0, 80)}: ${status} ${text.slice(0, 300)}`);
     return { status, body: text === "" ? {} : JSON.parse(text) };
@@ -126,7 +126,7 @@ interface Worker {
   readonly boot_id: string;
 }
 
-/** The circuit `noop`, which the coordinator knows, and as many unknown circuits as a worker may list. */
+/** Registers a maximum-size worker, which lists `noop` and as many unknown circuits as are allowed. */
 async function registered(client: Client, nth: number): Promise<Worker> {
   const worker = { worker_id: name("worker", nth), boot_id: name("boot", unique++) };
   const { body } = await client.send("GET", "/api/v1/circuits/noop");
@@ -151,7 +151,7 @@ async function leased(
   return { worker, leases: body.leases ?? [] };
 }
 
-/** With as many files as are allowed, under the longest URLs. */
+/** Registers a circuit with the maximum number of files and the longest allowed URLs. */
 async function registeredCircuit(client: Client): Promise<string> {
   const circuit = name("circuit", unique++);
   const file = { url: "https://example.com/".padEnd(4_096, "u"), sha256: "a".repeat(64), bytes: 1 };
@@ -165,7 +165,7 @@ async function registeredCircuit(client: Client): Promise<string> {
   return circuit;
 }
 
-/** By default with as many parts as a record can have. */
+/** Starts an upload, by default with the maximum number of parts. */
 async function openedFile(client: Client, content: string, bytes = PARTS_MAX * 1_024): Promise<string> {
   const { body } = await client.post("/api/v1/files", { sha256: sha256Of(content), bytes }, key());
   return body.file_id ?? "00000000-0000-4000-8000-000000000000";
@@ -183,7 +183,9 @@ type Send = (client: Client, nth: number) => Promise<unknown>;
 
 const tokenName = (nth: number): string => name("token", nth).slice(0, 64);
 
-/** The table soon is full. Its refusals go through the log too. */
+/**
+ * Creates a maximum-size token. The token table soon fills up, but rejected commands go through the log too.
+ */
 function putToken(client: Client, nth: number, more = {}): Promise<Answer> {
   const circuits = Array.from({ length: 32 }, (_, at) => name("circuit", at));
   const sha256 = sha256Of(Buffer.from(crypto.randomUUID()));
@@ -195,7 +197,7 @@ function putToken(client: Client, nth: number, more = {}): Promise<Answer> {
   });
 }
 
-/** What makes a router or a leader propose each command, as large as it can be. */
+/** For each command type, the requests that make the router or the leader propose it at its maximum size. */
 export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   "submit-task": async (client, nth) => {
     const leaves = Array.from({ length: 1_000 }, (_, at) =>
@@ -264,11 +266,11 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     const { worker, leases } = await leased(client, nth % 50);
     for (const { lease_id } of leases)
       await client.post(`/api/v1/leases/${lease_id}/release`, { worker_id: worker.worker_id });
-    // Of a lease that was never granted the refusal is remembered.
+    // Also release an unknown lease, because the state machine remembers the rejection.
     const unknown = `00000000-0000-4000-8000-000000000000.${"9".repeat(16)}.${"f".repeat(16)}`;
     await client.post(`/api/v1/leases/${unknown}/release`, { worker_id: worker.worker_id });
   },
-  // Workers fall silent, and lose their leases with everything that they hold.
+  // These workers send no heartbeats, so they time out and lose all their leases.
   "expire-lease": (client, nth) => leased(client, nth, 50),
   "set-worker-state": (client, nth) => registered(client, nth),
   "drain-worker": async (client, nth) => {
@@ -300,7 +302,7 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
   },
   "put-circuit": async (client) => {
     await registeredCircuit(client);
-    // Beyond 1,000 circuits the refusals are remembered.
+    // Past the limit of 1,000 circuits, the state machine stores rejections instead.
     await submitted(client);
   },
   "retire-circuit": async (client) => {
@@ -323,7 +325,7 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
       key(),
     );
   },
-  // One entry takes 8,000 references, and another drops them.
+  // One log entry adds 8,000 file references, and another drops them.
   "sweep-files": async (client) => {
     const circuit = `external-${unique++}`;
     await client.send("PUT", `/api/v1/circuits/${circuit}`, { system: "external" });
@@ -334,7 +336,8 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     for (const action of ["cancel", "delete"])
       await client.post("/api/v1/tasks/bulk", { action, filter: { circuit } });
   },
-  // What stands in it is one of a few names that the platform knows, and a member can be added once.
+  // This command can't be large, because its value is one of a few names that Cloudflare defines. A member
+  // can also be added only once.
   "describe-member": async (client) => {
     await client.post("/api/v1/cluster/members", { node_id: "coordinator-2" });
     await submitted(client);
@@ -343,7 +346,7 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     await client.post("/api/v1/cluster/members", { node_id: "coordinator-2", address: "REPLICA" });
     await submitted(client);
   },
-  // It has no fields, and a new cluster has the newest rules already.
+  // This command has no fields, and a new cluster is already on the latest state machine version.
   "adopt-rules": async (client) => {
     await client.post("/api/v1/cluster/finalize", {});
     await submitted(client);
@@ -361,7 +364,7 @@ export const WORST_CASES: Readonly<Record<Command["type"], Send>> = {
     await client.post("/api/v1/cluster/backups", { folder_id, lacking_files: 2 ** 53 - 1 });
     await submitted(client);
   },
-  // The group is not empty, so the first line of each import is committed and refused.
+  // The cluster isn't empty, so the first line of each import is committed and then rejected.
   "import-line": async (client) => {
     const record = {
       v: 1,
@@ -392,7 +395,9 @@ async function checkpointsOf(client: Client): Promise<readonly number[]> {
   return Promise.all(REPLICAS.map(read));
 }
 
-/** Until every replica has written so many checkpoints more. */
+/**
+ * Calls `send` until every replica has written `CHECKPOINTS` more checkpoints. Returns the number of calls.
+ */
 async function repeat(client: Client, send: Send): Promise<number> {
   let last = await checkpointsOf(client);
   const written = last.map(() => 0);
@@ -413,7 +418,7 @@ async function repeat(client: Client, send: Send): Promise<number> {
   return sent;
 }
 
-/** An ordinary write is committed; says after how many ms. */
+/** Retries an ordinary write until it commits, and returns the elapsed milliseconds. */
 async function committed(workerd: Workerd): Promise<number> {
   const began = performance.now();
   const client = new Client(workerd.url);
@@ -422,7 +427,7 @@ async function committed(workerd: Workerd): Promise<number> {
       .send("DELETE", `/api/v1/workers/${name("unknown", 1)}`)
       .catch(() => ({ status: 0 }));
     const ms = performance.now() - began;
-    // Refused by the state machine, so it went through the log.
+    // The 404 comes from the state machine, which shows that the write was committed.
     if (status === 404) return ms;
     if (ms > 30_000)
       throw new Error(`no write was committed within 30 s: ${workerd.logs.slice(-5).join("\n")}`);
@@ -430,7 +435,10 @@ async function committed(workerd: Workerd): Promise<number> {
   }
 }
 
-/** Open tasks and workers add up from kind to kind. A full group would refuse the next kind, and not apply it. */
+/**
+ * Checks whether the cluster is close to its limits. Tasks and workers accumulate across cases, and a full
+ * cluster would reject the next case's requests instead of applying them.
+ */
 async function isNearlyFull({ url }: Workerd): Promise<boolean> {
   const metrics = await (
     await fetch(`${url}/replicas/${REPLICAS[0]}/metrics`, { headers: AUTHORIZED })
@@ -448,7 +456,9 @@ export interface Survived {
   readonly committed_after_start_ms: number;
 }
 
-/** Sends each kind to one group, and starts it again after each. Throws for what the group does not survive. */
+/**
+ * Runs the given cases, restarting the cluster after each one. Throws if the cluster doesn't survive a case.
+ */
 export async function survive(
   types: readonly (keyof typeof WORST_CASES)[],
   report: (survived: Survived) => void = () => {},

@@ -1,4 +1,6 @@
-/** The routes for files and the client's calls, on a real cluster with miniflare's R2 and parts of 1 KiB. */
+/**
+ * Tests the file routes and the client's file methods on a real cluster, with Miniflare's R2 and 1 KiB parts.
+ */
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -48,7 +50,7 @@ async function readersOf(id: string): Promise<readonly Token[]> {
   return TOKENS.filter((_, nth) => answers[nth]?.status !== 404);
 }
 
-test("an upload resumes, starts anew after a wrong hash, and refuses parts that do not fit", async () => {
+test("an upload can resume, restarts after a hash mismatch, and rejects invalid parts", async () => {
   const bytes = bytesOf("resumed", 2 * PART + 5);
   const { file_id, ...opened } = await open(bytes);
   expect(opened).toMatchObject({ part_bytes: PART, missing: [0, 1, 2] });
@@ -79,7 +81,7 @@ test("an upload resumes, starts anew after a wrong hash, and refuses parts that 
   expect(await hashOfStored(as("ann"), file_id)).toBe(sha256Of(bytes));
 });
 
-test("a part that is still under way when the file is checked does not replace its bytes", async () => {
+test("a part that is still in flight when the file is verified doesn't overwrite it", async () => {
   const bytes = bytesOf("checked", PART);
   const { file_id } = await open(bytes);
   const slow = new TransformStream<Uint8Array>();
@@ -94,7 +96,7 @@ test("a part that is still under way when the file is checked does not replace i
   expect(await objectsOf(file_id)).toHaveLength(1);
 });
 
-test("many parts are checked in steps, which begin again if a part changes", async () => {
+test("a file with many parts is verified in steps, and verification restarts if a part changes", async () => {
   const bytes = bytesOf("steps", 256 * PART + 77);
   const stop = new AbortController();
   const onProgress = ({ phase }: { phase: string }) => phase === "checking" && stop.abort();
@@ -110,7 +112,7 @@ test("many parts are checked in steps, which begin again if a part changes", asy
   expect(steps.at(-1)?.status).toBe(200);
 });
 
-test("a file is a download, whole or in a range", async () => {
+test("a file is served as an attachment, in full or by range", async () => {
   const bytes = bytesOf("ranges", 3_000);
   const { file_id } = await as("ann").files.upload(bytes);
   for (const [range, from, to] of [
@@ -141,7 +143,7 @@ test("a file is a download, whole or in a range", async () => {
     });
 });
 
-test("the client uploads a path, continues a download, and leaves no wrong file", async () => {
+test("the client uploads from a path, resumes a download, and never leaves a corrupt file", async () => {
   const directory = await mkdtemp(join(tmpdir(), "troika files "));
   onTestFinished(() => rm(directory, { recursive: true }));
   const { files } = as("ann");
@@ -176,7 +178,7 @@ test("two downloads to one path do not mix their bytes", async () => {
   expect(sha256Of(await readFile(path))).toBe(sha256);
 });
 
-test("a token that proves and submits can name its upload, although another's task has the same bytes as its result", async () => {
+test("a token that both proves and submits can use its upload, even if it matches the result of another token's task", async () => {
   const circuit = await external("both");
   const root = as("root");
   await as("ann").tasks.submit(circuit, { input: {} });
@@ -188,7 +190,7 @@ test("a token that proves and submits can name its upload, although another's ta
   });
 });
 
-test("inputs and results are read only by those who need them, although all tokens see the task", async () => {
+test("only tokens that need a task's files can read them, even though all tokens see the task", async () => {
   const circuit = await external("private");
   const input = await as("ann").files.upload(bytesOf("input", 10));
   const linked = { url: "https://example.invalid/a?signature=secret", sha256: sha256Of("a"), bytes: 1 };
@@ -231,7 +233,7 @@ test("inputs and results are read only by those who need them, although all toke
   );
 });
 
-test("the file of another token answers like one that does not exist", async () => {
+test("another token's file is indistinguishable from a nonexistent one", async () => {
   const circuit = await external("hidden");
   const bytes = bytesOf("hidden", 10);
   const { file_id } = await as("ann").files.upload(bytes);
@@ -261,7 +263,7 @@ test("the file of another token answers like one that does not exist", async () 
   });
 });
 
-test("names and hashes of files count for duplicates, and an open task gets a renewed URL", async () => {
+test("deduplication considers file names and hashes, and refreshes an unfinished task's URL", async () => {
   const circuit = await external("duplicates");
   const [one, two] = [
     await as("ann").files.upload(bytesOf("1", 9)),
@@ -297,7 +299,7 @@ test("names and hashes of files count for duplicates, and an open task gets a re
   );
 });
 
-test("provers read the files of a circuit until it is retired", async () => {
+test("provers can read a circuit's files until it is retired", async () => {
   const key = await as("root").files.upload(bytesOf("key", 10));
   const circuit = await as("root").circuits.put("keyed", {
     system: "external",
@@ -311,7 +313,7 @@ test("provers read the files of a circuit until it is retired", async () => {
   await eventually("its objects are deleted", async () => (await objectsOf(key.file_id)).length === 0);
 });
 
-test("a file that the store has lost says so, and can be uploaded again", async () => {
+test("a file that is missing from the store returns file-lost, and can be uploaded again", async () => {
   const bytes = bytesOf("lost", 2 * PART);
   for (const lost of [[0], [1], [0, 1]]) {
     const { file_id } = await as("ann").files.upload(bytes);
@@ -323,7 +325,7 @@ test("a file that the store has lost says so, and can be uploaded again", async 
   expect(await hashOfStored(as("ann"), (await as("ann").files.upload(bytes)).file_id)).toBe(sha256Of(bytes));
 });
 
-test("limits refuse before any byte is sent, and leave room for results", async () => {
+test("storage limits reject an upload before any data is sent, and reserve space for results", async () => {
   const large = (seed: string, bytes: number, token?: Token) =>
     announce({ sha256: sha256Of(seed), bytes }, token);
   expect((await large("a", 65e9)).status).toBe(413);

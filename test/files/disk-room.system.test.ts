@@ -1,4 +1,4 @@
-/** A disk store that shares a real disk of 60 MB with the Raft log. Mounting the disk needs root. */
+/** Tests a disk store that shares a 60 MB file system with the Raft log. Mounting it requires root. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,7 @@ import { bytesOf, hashOfStored, sha256Of, TROIKA_TOKENS } from "./support.ts";
 
 const FULL = { code: "file-limit", message: expect.stringMatching(/disk .* too full.*free up disk space/) };
 
-test("uploads leave room for results and the log, and the cluster says when they stop", async (context) => {
+test("uploads leave disk space for results and the log, and the cluster reports when it is rejecting them", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-room-"));
   context.onTestFinished(() => rmSync(directory, { recursive: true }));
   const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=60000000", "none", directory]);
@@ -34,7 +34,7 @@ test("uploads leave room for results and the log, and the cluster says when they
   await expect(ann.files.upload(new Uint8Array(55e6))).rejects.toMatchObject(FULL);
   expect([(await ann.files.list()).items, free() > 55e6]).toEqual([[], true]);
 
-  // Each of these files fits when it is announced, but not all of them do.
+  // Each of these files fits when its upload starts, but together they don't.
   const send = (method: string, path: string, body: string | Uint8Array) =>
     fetch(`${cluster.url}/api/v1/files${path}`, { method, body, headers: { authorization: "Bearer ann" } });
   const ids: string[] = [];

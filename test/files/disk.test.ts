@@ -1,4 +1,4 @@
-/** The disk store, as a Worker on plain workerd uses it. */
+/** Tests the disk store through a Worker on plain workerd. */
 import {
   existsSync,
   fstatSync,
@@ -53,14 +53,14 @@ test("neither a crash nor a broken upload leaves bytes behind", async () => {
   );
 });
 
-test("the folder has the layout of a bucket, and a deleted file leaves no directory", async () => {
+test("the store uses a bucket's layout, and deleting a file leaves no empty directories", async () => {
   await put("files/one/0.a");
   expect(readFileSync(join(folder, "files/one/0.a"), "utf8")).toBe("abc");
   await callStore(worker.url, "delete", {}, '["files/one/0.a"]');
   expect(readdirSync(folder)).not.toContain("files");
 });
 
-test("the check of a file notices a part that has changed on the disk, or is lost", async () => {
+test("verifying a file detects a part that was modified or lost on disk", async () => {
   const [url = "", secret = ""] = disk.variables.DISK_STORE.split("#");
   const store = diskStore({ url, secret, network: undefined, is_shared: false });
   const sha256 = sha256Of(Buffer.from("abcabc"));
@@ -82,7 +82,7 @@ async function spyOnSync() {
   return spy;
 }
 
-test("an object is synced before it gets its name, and its directories before it is confirmed", async () => {
+test("an object is synced before it is renamed into place, and its directories before it is acknowledged", async () => {
   const synced = new Map<number, string>();
   (await spyOnSync()).mockImplementation(async function (this: FileHandle) {
     synced.set(fstatSync(this.fd).ino, existsSync(join(folder, "new/file/0.a")) ? "named" : "unnamed");
@@ -103,7 +103,7 @@ test("an object whose sync fails is neither confirmed nor stored", async () => {
   expect(readdirSync(folder)).not.toContain("unsynced");
 });
 
-test("other users of the machine can use neither the folder nor the port", async () => {
+test("other users on the machine can't access the store's directory or port", async () => {
   await put("private/0.a");
   expect(statSync(folder).mode & 0o077).toBe(0);
   const { origin } = new URL(disk.variables.DISK_STORE);
@@ -118,7 +118,7 @@ test("other users of the machine can use neither the folder nor the port", async
     }
 });
 
-test("a key, such as one from an edited export, cannot leave the folder", async () => {
+test("a key, such as one from an edited export, can't escape the store's directory", async () => {
   writeFileSync(join(root, "outside"), "kept");
   const key = "files/../../outside";
   expect(await put(key)).toContain("not a valid object key");
@@ -129,7 +129,7 @@ test("a key, such as one from an edited export, cannot leave the folder", async 
   expect(readFileSync(join(root, "outside"), "utf8")).toBe("kept");
 });
 
-test("a long list has the first keys in sorted order", async () => {
+test("a truncated listing contains the first keys in sorted order", async () => {
   const keys = Array.from({ length: KEYS_MAX + 5 }, (_, part) => `many/${part}.a`);
   mkdirSync(join(folder, "many"));
   for (const key of keys) writeFileSync(join(folder, key), "");
@@ -138,7 +138,7 @@ test("a long list has the first keys in sorted order", async () => {
   );
 });
 
-test("while the folder is gone, objects count neither as lost nor as deleted", async () => {
+test("if the store's directory is missing, calls fail instead of reporting objects as lost or deleted", async () => {
   await put("away/0.a");
   renameSync(folder, `${folder}.away`);
   onTestFinished(() => renameSync(`${folder}.away`, folder));

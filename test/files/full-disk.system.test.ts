@@ -1,4 +1,4 @@
-/** The file store of a local cluster on a real disk of 20 MB. Mounting the disk needs root. */
+/** Tests a local cluster's file store on a 20 MB file system. Mounting it requires root. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { type Client, createClient } from "../../src/client/index.ts";
 import { ready, startCluster } from "../cluster/harness.ts";
 import { bytesOf, hashOfStored, sha256Of } from "./support.ts";
 
-/** A cluster whose store has 3 MB of room until `makeRoom` is called. */
+/** Starts a cluster whose store has only 3 MB free until `makeRoom` is called. */
 async function nearlyFull(context: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), "troika-full-store-"));
   context.onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -37,8 +37,8 @@ async function expectFailureThenSuccess(client: Client, code: string, makeRoom: 
   expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes));
 }
 
-describe.concurrent("an upload fails within 30 s, names the cause, and can be repeated", () => {
-  test("if the local cluster's port finds no room for it", async (context) => {
+describe.concurrent("an upload fails within 30 s, reports the cause, and can be retried", () => {
+  test("if the local proxy detects that there isn't enough disk space", async (context) => {
     const { url, disk, makeRoom } = await nearlyFull(context);
     const runtimePorts = [Number(new URL(url).port)];
     const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
@@ -50,7 +50,7 @@ describe.concurrent("an upload fails within 30 s, names the cause, and can be re
     );
   });
 
-  test("if each of its parts has room, but not those that are sent together", async (context) => {
+  test("if its parts fit individually, but not when they are sent concurrently", async (context) => {
     const { url, disk, makeRoom } = await nearlyFull(context);
     makeRoom();
     const runtimePorts = [Number(new URL(url).port)];
@@ -63,14 +63,15 @@ describe.concurrent("an upload fails within 30 s, names the cause, and can be re
     expect(bavail * bsize).toBeGreaterThan(2e6);
   });
 
-  test("if the disk has no room even for the log entry that begins it", async (context) => {
+  test("if the disk is too full even for the log entry that starts it", async (context) => {
     const { url, disk, makeRoom } = await nearlyFull(context);
     expect(() => appendFileSync(join(disk, "foreign"), Buffer.alloc(4e6))).toThrow("ENOSPC");
     const runtimePorts = [Number(new URL(url).port)];
     const proxy = await openLocalProxy({ port: 0, runtimePorts, secret: "unused", state: disk });
     context.onTestFinished(proxy.close);
     const local = `http://127.0.0.1:${proxy.port}`;
-    // Under `troika start` the replicas use this disk too, and could not answer this request.
+    // Under `troika start`, the replicas share this disk and couldn't respond, so the proxy has to reject the
+    // request.
     const body = JSON.stringify({ sha256: sha256Of(bytes), bytes: bytes.length });
     const opened = await fetch(`${local}/api/v1/files`, { method: "POST", body });
     expect(await opened.json()).toMatchObject({ code: "file-limit" });

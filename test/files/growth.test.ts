@@ -1,4 +1,7 @@
-/** Files on one host's disk and a second member exclude each other. */
+/**
+ * The disk store works only on a single host. These tests check that a cluster never has both files in it and
+ * a second member.
+ */
 import { once } from "node:events";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { request, ServerResponse } from "node:http";
@@ -24,7 +27,7 @@ const RESTORED_PART = `/api/v1/cluster/import/files/${crypto.randomUUID()}/0.a?e
 const WITH_STEPS = { code: "no-file-store", message: expect.stringMatching(/S3_URL.*hosts move-files/) };
 const NOT_ALONE = { code: "no-file-store", message: expect.stringMatching(/several hosts.*S3_URL/) };
 
-/** A cluster of one host, and a second host that runs but is no member. */
+/** Starts a single-host cluster, and a second host that hasn't joined it. */
 async function twoHosts() {
   const first = await initHost();
   const host = await runHost(first.directory);
@@ -35,7 +38,7 @@ async function twoHosts() {
   return { ...host, first, second, hasObjects };
 }
 
-test("only a new cluster of one host without a bucket gets a disk store", async () => {
+test("only a new single-host cluster without a bucket gets a disk store", async () => {
   const { directory } = await initHost();
   rmSync(join(directory, "store"), { recursive: true });
   await troika("hosts", "init", join(directory, ".."));
@@ -51,7 +54,7 @@ test("only a new cluster of one host without a bucket gets a disk store", async 
   );
 });
 
-test("a host is refused while the disk has files, or a circuit needs it for results", async () => {
+test("adding a host fails while the disk store contains files or a circuit needs it for results", async () => {
   const { client, first, second, hasObjects } = await twoHosts();
   const { file_id } = await client.files.upload(bytes);
   await expect(client.cluster.add(second)).rejects.toMatchObject(WITH_STEPS);
@@ -72,7 +75,7 @@ test("a host is refused while the disk has files, or a circuit needs it for resu
   await client.cluster.add(second);
 });
 
-test("the disk takes uploads only while its host is the only member, whatever host.json says", async () => {
+test("the disk store accepts uploads only while its host is the sole member, regardless of host.json", async () => {
   const { client, first, second, kill } = await twoHosts();
   await client.cluster.add(second);
   await expect(client.files.upload(bytes)).rejects.toMatchObject(NOT_ALONE);
@@ -87,7 +90,10 @@ test("the disk takes uploads only while its host is the only member, whatever ho
   await again.client.files.upload(bytesOf("another", 10));
 });
 
-/** Returns an address that leads to `target`. The leader's command to join, which follows its first check, waits for `before`. */
+/**
+ * Starts a proxy to `target` and returns its address. The proxy runs `before` just before forwarding the
+ * leader's join command, when the leader has already made its first check.
+ */
 async function relayTo(target: string, before: () => Promise<unknown>): Promise<string> {
   async function* delayJoin(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) {
@@ -104,7 +110,7 @@ async function relayTo(target: string, before: () => Promise<unknown>): Promise<
   return `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
 }
 
-test("a part that is restored while the leader contacts the new host keeps that host out", async () => {
+test("adding a host fails if a part is restored while the leader is contacting it", async () => {
   const { client, first, second } = await twoHosts();
   const restored = join(first.directory, "store/files/not-imported-yet");
   const address = await relayTo(second.address, async () => {
@@ -114,9 +120,9 @@ test("a part that is restored while the leader contacts the new host keeps that 
   await expect(client.cluster.add({ ...second, address })).rejects.toMatchObject(WITH_STEPS);
 });
 
-test("an upload that begins while the leader contacts the new host keeps that host out", async () => {
+test("adding a host fails if an upload starts while the leader is contacting it", async () => {
   const { client, url, second, hasObjects } = await twoHosts();
-  // The file is only announced, so nothing but its record can keep the host out.
+  // Start the upload without sending any parts, so that only the file's record can block the new host.
   const body = JSON.stringify({ sha256: sha256Of(bytes), bytes: bytes.length });
   const address = await relayTo(second.address, () =>
     fetch(`${url}/api/v1/files`, { method: "POST", headers: { "content-type": "application/json" }, body }),
@@ -130,7 +136,7 @@ test("an upload that begins while the leader contacts the new host keeps that ho
   await client.cluster.add(second);
 });
 
-test("of an upload and an addition that race, exactly one succeeds", async () => {
+test("when an upload races with adding a host, exactly one succeeds", async () => {
   const { client, second, hasObjects } = await twoHosts();
   for (const requests_before of [0, 1, 2, 3, 4, 6, 8, 12]) {
     const uploadLater = async () => {
@@ -161,10 +167,11 @@ test("a restored part that is still arriving when a host is added is not confirm
   expect(await answer).toMatchObject({ code: "no-file-store" });
 });
 
-test("no part is restored between the leader's last listing and the addition", async () => {
+test("a part can't be restored between the leader's final listing of the store and adding the host", async () => {
   const { client, url, second } = await twoHosts();
   let outcome: Promise<unknown> | undefined;
-  // The disk store runs in this process, and its next answer after the command to join is that listing.
+  // Delay the final listing. The disk store runs in this process, and the listing is its next response after
+  // the join command.
   const address = await relayTo(second.address, async () => {
     const end = vi.spyOn(ServerResponse.prototype, "end");
     end.mockImplementation(function (this: ServerResponse, listing) {
@@ -178,7 +185,7 @@ test("no part is restored between the leader's last listing and the addition", a
   expect(await outcome).toMatchObject({ code: "no-file-store" });
 });
 
-test("after an addition, the leader refuses a circuit with result files that a router has admitted", async () => {
+test("once a host is added, the leader rejects a circuit with result files even if a router accepted it", async () => {
   const first = await initHost();
   const { client } = await runHost(first.directory);
   await client.files.list();
@@ -186,7 +193,8 @@ test("after an addition, the leader refuses a circuit with result files that a r
   const joined = await runHost(directory);
   await client.cluster.add(second);
   await joined.kill();
-  // With a bucket, which it never calls here, this router admits the circuit as the first one did just before the addition.
+  // Give this router a dummy bucket so that it accepts the circuit, as the first router would have just
+  // before the host was added.
   setVariables(directory, {
     S3_URL: `${second.address}/b`,
     S3_ACCESS_KEY_ID: "a",
@@ -199,7 +207,7 @@ test("after an addition, the leader refuses a circuit with result files that a r
   ).rejects.toThrow("one host has no S3_URL");
 });
 
-test("a host is not alone while an addition or a removal is uncommitted", () => {
+test("a host doesn't count as the sole member while a membership change is uncommitted", () => {
   const committed = (...ids: readonly string[]) =>
     ({
       members: { all: () => ids.map((replica_id) => ({ replica_id, role: "voter" })) },
@@ -209,7 +217,7 @@ test("a host is not alone while an addition or a removal is uncommitted", () => 
   expect(soleMember(["a"], committed("a", "b"))).toBeUndefined();
 });
 
-test("a new leader without a store forgets only the files that the first host has swept", async () => {
+test("a new leader without a store drops only the records of files that the first host already swept", async () => {
   const deleted = (file_id: string, due: number) =>
     ({ file_id, state: "deleted", closed_at: 5, due }) as FileRecord;
   const due = [deleted("swept", 5 + SETTLED_AFTER_MS), deleted("unswept", 5)];

@@ -1,4 +1,7 @@
-/** The port of a local cluster gives the bytes of a part straight to the disk store. */
+/**
+ * Tests the local cluster's upload shortcut, in which the proxy holds a part's bytes and passes them directly
+ * to the disk store.
+ */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { request } from "node:http";
 import { tmpdir } from "node:os";
@@ -39,7 +42,7 @@ async function behindProxy(uses_disk: boolean) {
   return { folder, held, url, client };
 }
 
-test("a held part is stored only if the router admits it, it fits, and it arrives whole", async () => {
+test("a held part is stored only if the router accepts it, there is enough space, and it arrives in full", async () => {
   const { folder, held, url, client } = await behindProxy(true);
   const headers = { authorization: "Bearer ann" };
   const body = JSON.stringify({ sha256: sha256Of(bytes), bytes: bytes.length });
@@ -68,7 +71,7 @@ test("a held part is stored only if the router admits it, it fits, and it arrive
   expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes));
 });
 
-test("a Worker with another store gets the bytes itself", async () => {
+test("the proxy forwards the bytes to a Worker that doesn't use the disk store", async () => {
   const { client } = await behindProxy(false);
   const { file_id } = await client.files.upload(bytes);
   expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes));

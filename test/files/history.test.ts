@@ -1,4 +1,7 @@
-/** A seeded history of uploads, tasks, deletions and failovers on a real cluster, compared with the objects of its bucket. */
+/**
+ * Runs a seeded random sequence of uploads, tasks, deletions and failovers on a real cluster, and then checks
+ * the bucket's contents.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import { type Client, ClientError, createClient, type StoredFile } from "../../src/client/index.ts";
 import { eventually, leaderOf, ready, startCluster } from "../cluster/harness.ts";
@@ -8,11 +11,11 @@ import { bytesOf, hashOfStored, leaseOf, sha256Of, type Token, TROIKA_TOKENS } f
 const SEED = Number(process.env.SEED ?? 1);
 const STEPS = 70;
 
-test(`no referenced file is missing, no other remains, and no tenant reads another's (seed ${SEED})`, async () => {
+test(`the bucket contains exactly the referenced files, and tenants can't read each other's (seed ${SEED})`, async () => {
   const cluster = await startCluster({
     variables: {
       ...{ TROIKA_TOKENS, TENANTS: "separate", INPUT_RETENTION: "until-proved", FILE_PART_KIB: "1" },
-      // The last holds end in an idle group.
+      // With these timings, the last holds expire after the cluster has gone idle.
       ...{ FILE_HOLD_MS: "3000", SLEEP_AFTER_MS: "500", CHECKPOINT_ENTRIES: "20" },
     },
   });
@@ -22,7 +25,7 @@ test(`no referenced file is missing, no other remains, and no tenant reads anoth
   await as("root").circuits.put("any", { system: "external" });
   const random = new Random(SEED);
   const tasks = new Map<string, { owner: Token; files: readonly StoredFile[]; open: boolean }>();
-  // Few contents, so that tasks and tenants have the same.
+  // Use only a few distinct contents, so that tasks and tenants often upload identical files.
   const upload = (token: Token) => as(token).files.upload(bytesOf("content", 400 * random.between(1, 6)));
   const done = { submit: 0, abandon: 0, prove: 0, remove: 0, fail: 0 };
   const actions: Record<keyof typeof done, (owner: Token, step: number) => Promise<unknown>> = {
@@ -75,7 +78,7 @@ test(`no referenced file is missing, no other remains, and no tenant reads anoth
       await actions[action](random.pick(["ann", "bob"] as const), step);
       done[action]++;
     } catch (error) {
-      // On a busy machine, a hold this short can end before the file is named.
+      // On a busy machine, a hold this short can expire before a task references the file.
       if (!(error instanceof ClientError && error.code === "file-not-found")) throw error;
     }
   }

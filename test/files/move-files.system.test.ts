@@ -1,4 +1,7 @@
-/** One host with files on its disk becomes three with a bucket of SeaweedFS. */
+/**
+ * Tests `hosts move-files`, which moves a single host's files to a bucket (SeaweedFS here) so that the
+ * cluster can grow to three hosts.
+ */
 import { execFile, execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -24,7 +27,10 @@ const move = (directory: string) => troika("hosts", "move-files", directory);
 const spawnTroika = (...args: readonly string[]) =>
   promisify(execFile)(process.execPath, [join(import.meta.dirname, "../../cli/troika.js"), ...args]);
 
-/** A stopped host with one file of 12 parts. `onPut` sees each part on its way to the bucket. */
+/**
+ * Sets up a stopped host with one 12-part file. A proxy in front of the bucket calls `onPut` with each
+ * uploaded part.
+ */
 async function hostBehindRelay(onPut: (body: Buffer) => void) {
   const relay = createServer(async (incoming, outgoing) => {
     const { method, headers, url = "" } = incoming;
@@ -77,7 +83,7 @@ test("after the move, the cluster grows, and its files outlive the first host", 
   for (const { client } of others) expect(await hashOfStored(client, file_id)).toBe(sha256Of(bytes));
 });
 
-test("a killed move loses nothing, keeps the host from starting, and continues", async () => {
+test("an interrupted move loses nothing, blocks the host from starting, and can be resumed", async () => {
   let puts = 0;
   const { directory, folder, parts, inBucket } = await hostBehindRelay(() => {
     if (++puts === 7) moving.child.kill("SIGKILL");
@@ -93,7 +99,7 @@ test("a killed move loses nothing, keeps the host from starting, and continues",
   expect(await inBucket()).toEqual(parts);
 });
 
-test("the disk keeps its files until the bucket returns them unchanged", async () => {
+test("files stay on disk until they have been read back from the bucket unchanged", async () => {
   let damages = true;
   const { directory, folder, parts, inBucket } = await hostBehindRelay((body) => {
     if (damages && String(body) === "9.a") body.fill(0);
@@ -113,7 +119,7 @@ test("a part that arrives during the move is not deleted", async () => {
   expect(readdirSync(folder)).toEqual([...parts, "99.a"]);
 });
 
-test("root moves the files with the rights of the directory's owner", async ({ skip }) => {
+test("when run as root, the move drops to the permissions of the directory's owner", async ({ skip }) => {
   skip(process.getuid?.() !== 0, "this user is not root");
   const { directory, folder, parts, inBucket } = await hostBehindRelay(() => undefined);
   const secret = join(directory, "../of-root");

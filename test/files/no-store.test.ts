@@ -1,4 +1,4 @@
-/** A cluster that has no store for files. */
+/** Tests a cluster without a file store. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => plain.close());
 
-test("without a store, whatever needs one names the missing setting", async () => {
+test("requests that need a file store report the missing setting", async () => {
   const client = createClient({ url: plain.url });
   const refusal = { code: "no-file-store", message: expect.stringMatching(/r2_buckets = .*FILES.*S3_URL/) };
   await expect(client.files.upload(bytesOf("a", 1))).rejects.toMatchObject(refusal);
@@ -24,7 +24,7 @@ test("without a store, whatever needs one names the missing setting", async () =
   await expect(client.circuits.put("stark", { system: "external" })).rejects.toMatchObject(refusal);
 });
 
-test("a dry run of circuits add is refused as the real command is", async () => {
+test("circuits add --dry-run fails with the same error as a real run", async () => {
   const { wasm, zkey, sym } = circuitFiles("mul");
   for (const flags of [
     ["--external"],
@@ -41,13 +41,13 @@ test("a dry run of circuits add is refused as the real command is", async () => 
   }
 });
 
-test("smoke says that it has not tested a store", async () => {
+test("smoke reports that it skipped the file store", async () => {
   expect((await troika("smoke", plain.url, "--no-proof")).output).toMatch(
     /file +skipped: the cluster has no file store/,
   );
 });
 
-test("circuits add asks for URLs, unless the cluster is a local one, which gets copies to serve", async () => {
+test("circuits add asks for URLs, except on a local cluster, which serves copies of the files", async () => {
   const { wasm, zkey, sym } = circuitFiles("mul");
   const root = join(plain.directory, "state");
   const flags = ["--wasm", wasm, "--zkey", zkey, "--sym", sym, "--url", plain.url, "--state", root];

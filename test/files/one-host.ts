@@ -1,4 +1,7 @@
-/** Hosts on loopback that begin as a cluster of one. Their Worker and their disk store run as under `troika serve`. */
+/**
+ * Sets up loopback hosts that start as a single-host cluster. Their Worker and disk store run as they do
+ * under `troika serve`.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -29,7 +32,10 @@ export function setVariables(directory: string, more: Readonly<Record<string, st
   writeFileSync(file, JSON.stringify({ ...readVariables(file), ...more }));
 }
 
-/** Writes the directory of a further host beside `first`, or that of a new cluster's only host. */
+/**
+ * Creates a host's directory. With `first`, the host is set up for that host's cluster. Otherwise, it starts
+ * a new one.
+ */
 export async function initHost(
   number = 1,
   first?: string,

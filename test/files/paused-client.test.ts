@@ -1,4 +1,7 @@
-/** A part fails with the store's name only if the store is at fault. */
+/**
+ * Tests that a failed upload is blamed on the store only if the store is at fault, and not if the client
+ * stalled.
+ */
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -11,7 +14,10 @@ import { sha256Of } from "./support.ts";
 
 const IDLE_MS = 7_000;
 
-/** The size of a part chooses how this bucket ends the request. Real ones do so after 10 s or more without bytes. */
+/**
+ * A fake bucket that times out requests. The part's size selects whether it sends an error or hangs up. Real
+ * buckets time out after 10 s or more without data.
+ */
 const bucket = createServer(async (incoming, outgoing) => {
   const bytes = Number(incoming.resume().headers["content-length"]);
   await sleep(IDLE_MS);
@@ -34,7 +40,7 @@ test.concurrent.for([
   ["answers a client that pauses", "upload-too-slow", 10, 5],
   ["hangs up on a client that pauses", "upload-too-slow", 11, 5],
   ["hangs up after the whole part", "store-failed", 12, 12],
-] as const)("if the store %s, the problem is %s", async ([, code, bytes, before_pause]) => {
+] as const)("if the store %s, the error code is %s", async ([, code, bytes, before_pause]) => {
   const files = `${cluster.url}/api/v1/files`;
   const opened = await fetch(files, {
     method: "POST",

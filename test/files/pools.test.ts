@@ -1,4 +1,4 @@
-/** Files through real pools and the command line, on a cluster with tokens. */
+/** End-to-end tests of files with real pools and the CLI, on a cluster that requires tokens. */
 
 import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -84,7 +84,7 @@ test("examples/pipeline: one pool calculates the witness, another proves from it
   await expect.poll(() => globSync("*/{held/*/{proof,output}-*,spool/*}", { cwd: folder })).toEqual([]);
 });
 
-test("circuits add uploads its files, and the file input adds private signals, for threads and for commands", async () => {
+test("circuits add uploads its files, and an input file supplies private signals to both built-in and command provers", async () => {
   const { wasm, zkey, sym, recorded } = circuitFiles("mul");
   for (const name of ["threads", "command"])
     await troika("circuits", "add", name, "--wasm", wasm, "--zkey", zkey, "--sym", sym);
@@ -103,7 +103,7 @@ test("circuits add uploads its files, and the file input adds private signals, f
     });
     await expect.poll(async () => (await client.tasks.get(misnamed.task_id)).error).toMatch(/^files-missing/);
     await client.tasks.cancel(misnamed.task_id);
-    // JSON.parse rounds the first, and the second is a file for another task.
+    // The first has a number that JSON.parse would round, and the second contradicts the task's public input.
     for (const [signal, text] of Object.entries({ s: '{"s":12345678901234567891}', p: '{"p":5,"s":3}' }))
       await expect(
         troika("submit", name, '{"p":2}', "--file", `input=${written("wrong.json", text)}`),
@@ -112,7 +112,7 @@ test("circuits add uploads its files, and the file input adds private signals, f
   expect(JSON.parse(readFileSync(join(folder, "seen.json"), "utf8"))).toEqual({ p: 2, s: 3 });
 });
 
-test("a function that does not read a task's files neither completes it nor calls its input invalid", async () => {
+test("a prover function that ignores a task's files can neither complete it nor report its input as invalid", async () => {
   const { wasm, zkey, sym, recorded } = circuitFiles("mul");
   await troika("circuits", "add", "old", "--wasm", wasm, "--zkey", zkey, "--sym", sym);
   const proof = JSON.parse(readFileSync(recorded, "utf8"));
@@ -179,7 +179,7 @@ test("a command gets files and writes an external result, which is delivered onl
   expect((await troika("tasks", "--circuit", "stark")).output).toContain("completed, not verified");
 });
 
-test("a function gets paths, and a result whose upload broke off is delivered by the next pool and goes with its task", async () => {
+test("a prover function receives file paths, the next pool finishes an interrupted result upload, and the result is deleted with its task", async () => {
   await client.circuits.put("reverse", { system: "external" });
   const reverse = vi.fn<Produce>(async ({ files, output = "" }) =>
     writeFileSync(output, readFileSync(files?.data ?? "").reverse()),
@@ -229,7 +229,7 @@ test("examples/aggregation: a tree finishes after its submitter has exited, and 
   expect((proof as StoredFile).sha256).toBe(sha256Of('{"valid":true,"from":0,"to":1000,"sum":332833500}'));
 });
 
-test("submit --after gives the prover a verified proof as JSON, and wrong parents are refused", async () => {
+test("submit --after passes the parent's verified proof to the prover as JSON, and invalid parents are rejected", async () => {
   await client.circuits.put("copy", { system: "external" });
   const run = ["cp", "{file:inner}", "{output}"];
   await startPool("gpu", {
@@ -261,7 +261,7 @@ test("submit --after gives the prover a verified proof as JSON, and wrong parent
     await expect(client.tasks.submit(circuit, body)).rejects.toThrow(message);
 });
 
-test("a witness-only circuit is proved from witness files, by threads and by commands, and takes no other task", async () => {
+test("built-in and command provers prove a witness-only circuit, which rejects tasks without a witness", async () => {
   const { wasm, zkey, recorded } = circuitFiles("mul");
   const witness = join(folder, "mul.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);
@@ -287,7 +287,8 @@ test("a witness-only circuit is proved from witness files, by threads and by com
     await expect(put("never", { witness_only: true, artifacts })).rejects.toThrow(
       "zkey artifact and no wasm",
     );
-  // Without the mark, a circuit without a calculator is left to commands, and its tasks need no witness.
+  // Without `witness_only`, a circuit that has no wasm is left to command provers, and its tasks don't need a
+  // witness.
   await put("unmarked", {});
   await client.tasks.cancel((await client.tasks.submit("unmarked", { input: { p: 2, s: 3 } })).task_id);
 
@@ -310,7 +311,7 @@ test("a witness-only circuit is proved from witness files, by threads and by com
   expect((await client.workers.get("gpu")).circuits).toEqual(["only-threads"]);
 });
 
-test("the cluster refuses a sealed task of a witness-only circuit that has no witness", async () => {
+test("a witness-only circuit rejects a sealed task without a witness", async () => {
   await troika("circuits", "add", "only-sealed", "--zkey", circuitFiles("mul").zkey, "--public", "p");
   const recipient = (await troika("key", join(folder, "only.key"))).output.trim();
   const body = await seal("only-sealed", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
@@ -319,11 +320,11 @@ test("the cluster refuses a sealed task of a witness-only circuit that has no wi
   await client.tasks.cancel((await client.tasks.submit("only-sealed", { ...body, files })).task_id);
 });
 
-test("circuits add --try shows each name with its value, so that a wrong order spends no name", async () => {
+test("circuits add --try shows each signal's value, so that a wrong order can be caught before registering", async () => {
   const { wasm, zkey } = circuitFiles("bus");
   const witness = join(folder, "bus.wtns");
   await wtns.calculate({ p: [11, 22], s: 3 }, wasm, witness);
-  // The `.sym` file beside the original key would refuse this order.
+  // Copy the key away from its `.sym` file, which would cause this order to be rejected.
   const lone = join(folder, "lone.zkey");
   writeFileSync(lone, readFileSync(zkey));
   const add = (...flags: string[]) =>
@@ -336,7 +337,7 @@ test("circuits add --try shows each name with its value, so that a wrong order s
   await expect(client.circuits.get("order")).rejects.toMatchObject({ code: "circuit-unknown" });
 });
 
-test("a wrong witness fails without snarkjs where that would exceed MEMORY_GB", async () => {
+test("an invalid witness fails without being rechecked by snarkjs if that would exceed MEMORY_GB", async () => {
   const { wasm, zkey } = circuitFiles("mul");
   const witness = join(folder, "wrong.wtns");
   await wtns.calculate({ p: 2, s: 3 }, wasm, witness);

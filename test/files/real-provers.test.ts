@@ -1,4 +1,6 @@
-/** Commands that take and write files as real provers do, from `circuits add` to the saved result. */
+/**
+ * Tests commands that read and write files the way real provers do, from `circuits add` to the saved result.
+ */
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -28,14 +30,16 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** "0x…" is written as bytes, and an object as JSON. */
+/**
+ * Writes a temporary file and returns its path. A "0x…" string is written as bytes, and an object as JSON.
+ */
 function written(name: string, content: string | object = ""): string {
   const text = typeof content === "string" ? content : JSON.stringify(content);
   writeFileSync(join(folder, name), text.startsWith("0x") ? Buffer.from(text.slice(2), "hex") : text);
   return join(folder, name);
 }
 
-/** Returns the fields of the pool's log lines, as they come. */
+/** Starts a pool, and returns an array that collects its log entries. */
 async function startPool(circuits: Readonly<Record<string, object>>) {
   const logged: Record<string, unknown>[] = [];
   const env = {
@@ -61,7 +65,7 @@ async function startPool(circuits: Readonly<Record<string, object>>) {
 }
 
 test.each(["0.16-groth16-three-keccak256", "0.16-plonk-three"].map(gnarkVector))(
-  "the binary files of gnark $name complete the task of their input, and no other",
+  "gnark's binary files for $name complete only the task with the matching input",
   async ({ system: name, commitment_hash, files, proof, public: witness }) => {
     const flags = ["--public", "Product,Sums[2]", "--outputs", "Sums", "--commitment-hash", commitment_hash];
     const added = await troika("circuits", "add", name, "--gnark", written("vk", files.vk), ...flags);
@@ -83,7 +87,7 @@ test.each(["0.16-groth16-three-keccak256", "0.16-plonk-three"].map(gnarkVector))
   },
 );
 
-test("circuits add --gnark says what is missing, and warns of the hash that it assumes", async () => {
+test("circuits add --gnark reports what is missing, and warns about the commitment hash that it assumes", async () => {
   const { vk, files } = gnarkVector("0.16-groth16-range");
   const add = (file: string, ...flags: string[]) =>
     troika("circuits", "add", "tried", "--dry-run", "--gnark", file, ...flags);
@@ -98,7 +102,7 @@ test("circuits add --gnark says what is missing, and warns of the hash that it a
     );
 });
 
-test("files keep their extensions, which make no other task or circuit, and a folder is one tar file", async () => {
+test("file extensions are preserved but don't affect task or circuit identity, and a result directory becomes a tar file", async () => {
   const add = (file: string) =>
     troika("circuits", "add", "packed", "--external", "--artifact", `program=${written(file, "program ")}`);
   await add("program");
@@ -106,7 +110,7 @@ test("files keep their extensions, which make no other task or circuit, and a fo
   const script = `mkdir -p "$3/é b/empty" && cat "$0" "$1" > "$3/proof" && ls "$2" > "$3/é b/names" &&
     echo "\${0##*.} \${1##*/}" >> "$3/é b/names"`;
   const run = ["sh", "-c", script, "{program}", "{file:witness}", "{files}", "{output}"];
-  // The limit has room for the result, but not for a second copy of the input.
+  // The disk limit allows for the result, but not for a second copy of the input.
   await startPool({ packed: { run, check: ["test", "-s", "{output}/proof"], disk_gb: 0.00015 } });
 
   const witness = "w".repeat(100_000);
@@ -136,7 +140,7 @@ test.each([
     'mkdir "$0" && echo 1 > other && ln -s ../other "$0/proof"',
     '"proof" in {output} is not a regular file',
   ],
-])("a folder with %s in it is no result", async (what, script, reason) => {
+])("a result directory that contains %s is rejected", async (what, script, reason) => {
   const name = what.replace(" ", "-");
   await troika("circuits", "add", name, "--external");
   await startPool({ [name]: { run: ["sh", "-c", script, "{output}"] } });
@@ -149,7 +153,7 @@ const submit = async (name: string, input: object, more: object = {}) =>
 const attemptsOf = async (task_id: string) => (await client.tasks.attempts(task_id)).items;
 const ended = (task_id: string) => client.tasks.wait(task_id);
 
-test("a job may load its key for longer than the time limit, and the attempt shows its peak memory", async () => {
+test("a long-running prover may exceed the time limit while loading its key, and the attempt shows its peak memory", async () => {
   await addExternal("slow-key");
   const script = 'sleep 2; while read -r output; do echo result > "$output"; echo {}; done';
   await startPool({ "slow-key": { run: ["sh", "-c", script], job: "{output}" } });
@@ -160,7 +164,7 @@ test("a job may load its key for longer than the time limit, and the attempt sho
     expect((await troika("tasks", task_id)).output).toMatch(/completed +[\d.]+ [kM]B/);
 });
 
-test("the log names a private file with the output of a failed command, and quotes no stdout", async () => {
+test("a failed command's stdout goes to a private file, and only the file's path is logged", async () => {
   await addExternal("talks");
   const logged = await startPool({ talks: { run: ["sh", "-c", "echo on stdout; exit 65"] } });
   const task_id = await submit("talks", {});
@@ -173,7 +177,7 @@ test("the log names a private file with the output of a failed command, and quot
   expect(JSON.stringify([logged, await attemptsOf(task_id)])).not.toContain("on stdout");
 });
 
-test("a dead GPU rests while the other proves, and no task fails", async () => {
+test("a broken GPU is temporarily disabled while the other keeps proving, and no task fails", async () => {
   await addExternal("two-gpus");
   const [good, dead] = [`GPU-${randomUUID()}`, `GPU-${randomUUID()}`];
   const gate = join(folder, "gate");
@@ -195,7 +199,9 @@ test("a dead GPU rests while the other proves, and no task fails", async () => {
   expect(failures()).toBe(3);
 });
 
-/** Registers a key of gnark, and returns the files of a real proof that 15 is a product. */
+/**
+ * Registers a gnark circuit, and returns the paths of a real proof for `Product` = 15 and its public witness.
+ */
 async function addProduct(name: string): Promise<readonly string[]> {
   const { files, commitment_hash, public: witness } = gnarkVector("0.16-groth16-three-keccak256");
   const flags = ["--public", "Product,Sums[2]", "--outputs", "Sums", "--commitment-hash", commitment_hash];
@@ -203,7 +209,7 @@ async function addProduct(name: string): Promise<readonly string[]> {
   return [written("proof", files.proof), written("public", witness)];
 }
 
-test("a job's program is started again after three refused proofs", async () => {
+test("a long-running prover is restarted after three rejected proofs", async () => {
   const starts = written("starts");
   const script = `echo >> "$2"; while read -r to; do cp "$0" "$to/proof.json"; cp "$1" "$to/public.json"; echo {}; done`;
   const run = ["sh", "-c", script, ...(await addProduct("stale")), starts];
@@ -213,7 +219,7 @@ test("a job's program is started again after three refused proofs", async () => 
   expect(readFileSync(starts, "utf8")).toBe("\n\n");
 });
 
-test("pool --try runs an entry once, verifies its proof, keeps its directory, and makes no task", async () => {
+test("pool --try runs an entry once, verifies its proof and keeps its directory, without creating a task", async () => {
   const script = 'cat "$2"; echo proving >&2; cp "$0" proof.json; cp "$1" public.json';
   const run = ["sh", "-c", script, ...(await addProduct("on-trial")), "{file:note}"];
   const file = written("trial.json", { circuits: { "on-trial": { run } } });
@@ -236,7 +242,7 @@ test("pool --try runs an entry once, verifies its proof, keeps its directory, an
   expect((await client.tasks.list({ circuit: "on-trial" })).items).toEqual([]);
 });
 
-test("pool --try says what it waits for when a job has written its result, but does not answer", async () => {
+test("pool --try explains the wait when a long-running prover writes its result but doesn't respond", async () => {
   await troika("circuits", "add", "mute", "--external");
   const go = join(folder, "answer now");
   const script = 'read -r to; echo 1 > "$to"; echo "$1"; until [ -e "$0" ]; do sleep 0.1; done; echo {}; cat';

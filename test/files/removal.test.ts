@@ -1,4 +1,7 @@
-/** Listing and deleting files, their holds and limits, and a store that fails: on a real cluster with a bucket that a test can disturb. */
+/**
+ * Tests listing and deleting files, holds, limits and store failures, on a real cluster with a fake bucket
+ * that can inject faults.
+ */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -54,7 +57,7 @@ async function removeTask(task_id: string): Promise<void> {
   await as("root").tasks.delete(task_id);
 }
 
-test("a token lists and deletes its own files in pages, and an operator those of all", async () => {
+test("a token can page through and delete its own files, and an operator can do so for everyone's", async () => {
   const own = await Promise.all(["a", "b", "c"].map((seed) => as("bob").files.upload(bytesOf(seed, 10))));
   const ids = own.map(({ file_id }) => file_id).sort();
   const [id = ""] = ids;
@@ -75,7 +78,7 @@ test("a token lists and deletes its own files in pages, and an operator those of
   await expect.poll(() => bucket.objects.size, PATIENT).toBe(0);
 });
 
-test("a file in use is not deleted, and the refusal names its tasks and circuits", async () => {
+test("a file in use can't be deleted, and the error lists the tasks and circuits that use it", async () => {
   const file = await as("root").files.upload(bytesOf("used", 10));
   const { task_id } = await as("root").tasks.submit("job", { files: { file } });
   await as("root").circuits.put("keyed", { system: "external", artifacts: { key: file } });
@@ -94,7 +97,7 @@ test("a file in use is not deleted, and the refusal names its tasks and circuits
   expect(await listed("root", file.file_id)).toMatchObject({ task_count: 0, tasks: [], circuits: ["keyed"] });
 });
 
-test("a file goes with its task, also if the client had submissions with it refused", async () => {
+test("a file is deleted with its task, even if earlier submissions that used it were rejected", async () => {
   const { files, tasks } = as("ann");
   const upload = () => files.upload(bytesOf("secret", 10));
   await expect(
@@ -108,7 +111,7 @@ test("a file goes with its task, also if the client had submissions with it refu
   expect(await statusOf(secret.file_id)).toBe(404);
 });
 
-test("refusals end only the hold of this process's upload", async () => {
+test("rejected submissions release only the hold from this process's upload", async () => {
   const bytes = bytesOf("shared", 10);
   const file = await as("ann").files.upload(bytes);
   await cluster.post("/api/v1/files", { sha256: file.sha256, bytes: 10 }, bearer("ann"));
@@ -119,7 +122,7 @@ test("refusals end only the hold of this process's upload", async () => {
   expect(await statusOf(file.file_id)).toBe(404);
 });
 
-test("an upload that is stopped and resumed holds its file once", async () => {
+test("a stopped and resumed upload creates only one hold", async () => {
   const bytes = bytesOf("resumed", 3_000);
   const stop = new AbortController();
   const onProgress = ({ phase }: { phase: string }) => phase === "checking" && stop.abort();
@@ -129,7 +132,7 @@ test("an upload that is stopped and resumed holds its file once", async () => {
   expect(await statusOf(file.file_id)).toBe(404);
 });
 
-test("the command line leaves no file behind a refused submission", async () => {
+test("the CLI deletes its uploads after a rejected submission", async () => {
   const path = join(directory, "secret.bin");
   await writeFile(path, "refused");
   const before = bucket.objects.size;
@@ -139,14 +142,14 @@ test("the command line leaves no file behind a refused submission", async () => 
   expect((await as("bob").files.list()).items).toEqual([]);
 });
 
-test("a refusal names a task's file by its name in the task", async () => {
+test("an error refers to a file by its name in the task", async () => {
   const trace = { file_id: "00000000-0000-4000-8000-000000000000" };
   await expect(as("ann").tasks.submit("job", { files: { trace } })).rejects.toThrow(
     "file trace: there is no",
   );
 });
 
-test("one error of the store, or an answer that is cut, ends no check", async () => {
+test("verifying a file tolerates a transient store error or a truncated response", async () => {
   const failed = new Set<string>();
   bucket.disturb = (method, key, response) => {
     const part = Number(/\/(\d+)\./.exec(key)?.[1]);
@@ -181,7 +184,7 @@ test("import warns of circuits and inputs whose files the new cluster cannot ser
   expect(errors.match(/restore-lost-files|restore it from/g)).toHaveLength(1);
 });
 
-test("unfinished uploads fill the room of their own token, and of no other", async () => {
+test("unfinished uploads count only against their own token's quota", async () => {
   const ids: string[] = [];
   for (let nth = 0; nth < 19; nth++) ids.push((await announce(`large ${nth}`, 52e9, "bob")).body.file_id);
   expect((await announce("more", 50e9, "bob")).body).toMatchObject({ code: "file-limit" });
@@ -191,7 +194,7 @@ test("unfinished uploads fill the room of their own token, and of no other", asy
   expect((await announce("more", 50e9, "bob")).status).toBe(200);
 });
 
-test("cluster warns at once when the key may not delete", async () => {
+test("troika cluster warns promptly if the S3 key lacks permission to delete", async () => {
   bucket.disturb = (method, _, response) =>
     method === "DELETE" && Boolean(response.writeHead(403).end("<Code>AccessDenied</Code>"));
   const file = await as("ann").files.upload(bytesOf("undeleted", 10));

@@ -1,4 +1,7 @@
-/** The store of own hosts: plain workerd, configured as they are, and a real S3 server that checks signatures. */
+/**
+ * Tests the S3 store as self-hosted clusters use it, with plain workerd and a real S3 server that checks
+ * signatures.
+ */
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
@@ -21,7 +24,7 @@ afterAll(() => Promise.all([worker?.close(), s3?.stop()]));
 
 storeSuite(() => worker.url);
 
-test("a wrong key or bucket is a failure of the store, and no missing object", async () => {
+test("wrong credentials or a wrong bucket are reported as a store failure, not as a missing object", async () => {
   const failure = async (method: string, variables: object) =>
     (await callStore(worker.url, method, { key: "a", variables })).text();
   expect(await failure("get", { S3_SECRET_ACCESS_KEY: "wrong" })).toContain("403 SignatureDoesNotMatch");
@@ -55,7 +58,7 @@ test("a cluster stores a file, serves it, and its leader deletes it", async () =
   await eventually("its objects are deleted", async () => !(await listed()).includes(file.file_id));
 });
 
-test("with a wrong key, the client of an upload learns that the store has failed", async () => {
+test("an upload fails with store-failed if the S3 credentials are wrong", async () => {
   const cluster = await startWorkerd({ ...s3.variables, S3_SECRET_ACCESS_KEY: "wrong" });
   onTestFinished(() => cluster.close());
   const client = createClient({ url: cluster.url });
@@ -67,7 +70,7 @@ test("with a wrong key, the client of an upload learns that the store has failed
   });
 });
 
-test("the leader warns if a deletion has only hidden the bytes", async () => {
+test("the leader warns if bucket versioning retains deleted files", async () => {
   const cluster = await startWorkerd(s3.variables);
   onTestFinished(() => cluster.close());
   const { files } = createClient({ url: cluster.url });

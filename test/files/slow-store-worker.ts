@@ -1,9 +1,12 @@
-/** Checks a file of zeros to its end, and answers with the steps. */
+/**
+ * A test Worker that verifies an all-zero file on a simulated slow store, and responds with each step's
+ * duration and result.
+ */
 import { checkStep } from "../../src/files/check.ts";
 import type { FileStore } from "../../src/files/store.ts";
 import type { CheckProgress } from "../../src/state-machine/file-records.ts";
 
-/** The runtime's configuration names this class. */
+/** A stub, because the runtime's configuration requires this export. */
 export class Replica {}
 
 export default {

@@ -1,4 +1,4 @@
-/** The check of a file whose store is slow, in the real runtime with a clock that each read moves on. */
+/** Tests file verification on a slow store, on real workerd with a fake clock that advances on each read. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Runtime, startRuntime } from "../../testing/runtime.ts";
 import { bundleWorker } from "../support/bundle.ts";
@@ -26,7 +26,7 @@ test("a fast store needs one step, and with a slow one no step takes more than a
   expect(Math.max(...steps.map(({ ms }) => ms))).toBeLessThan(60_000);
 });
 
-test("a step gets on by a part, however long that takes", async () => {
+test("each step verifies at least one part, however long that takes", async () => {
   const steps = await stepsOf(600_000, 3);
   expect(steps.map(({ result }) => result)).toMatchObject([{ bytes: 1_024 }, { bytes: 2_048 }, "matches"]);
 });

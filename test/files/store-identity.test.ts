@@ -1,4 +1,7 @@
-/** A host starts only with the store that it last used. A rename stands for each mount and unmount. */
+/**
+ * Tests that a host starts only with the disk store that it last used. Renaming directories simulates
+ * mounting and unmounting.
+ */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -21,14 +24,14 @@ beforeEach(() => {
 });
 const start = async (variables = {}) => (await openHostStore(directory, variables))?.close();
 
-test("a bucket is refused while it would hide files on the disk", async () => {
+test("a host won't start with a bucket while its disk store still contains files", async () => {
   mkdirSync(join(directory, "store/files/one"), { recursive: true });
   await start(BUCKET);
   writeFileSync(join(directory, "store/files/one/0.a"), "abc");
   await expect(start(BUCKET)).rejects.toThrow(/still has files.*hosts move-files/);
 });
 
-test("a store whose disk is absent, or that another disk hides, does not count as empty", async () => {
+test("a store that is unmounted or hidden by another mount isn't mistaken for an empty one", async () => {
   const swap = (away: string, back: string): void => {
     renameSync(join(directory, "store"), join(directory, away));
     renameSync(join(directory, back), join(directory, "store"));
@@ -49,7 +52,7 @@ test("a store whose disk is absent, or that another disk hides, does not count a
   await start();
 });
 
-test("a store whose mount point has gone with its disk does not count as turned off", async () => {
+test("a store whose mount point has disappeared isn't mistaken for a disabled one", async () => {
   mkdirSync(join(directory, "store"));
   await start();
   renameSync(join(directory, "store"), join(directory, "disk"));
@@ -59,11 +62,12 @@ test("a store whose mount point has gone with its disk does not count as turned 
   expect(await openHostStore(directory, {})).toBeUndefined();
 });
 
-test("a store opens on a disk that takes no new file or folder", async () => {
+test("a store opens even if the disk is too full to create a file or directory", async () => {
   mkdirSync(join(directory, "store"));
   await start();
   writeFileSync(join(directory, "store/.partial/left"), "abc");
-  // Deletions free nothing for a user while root is using the reserved blocks. A test cannot set that up without root.
+  // While root is using the reserved blocks, deleting files frees no space for other users. Reproducing that
+  // requires root, so we mock it.
   const full = Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
   onTestFinished(() => void vi.resetAllMocks());
   vi.mocked(writeFile).mockRejectedValue(full);

@@ -17,7 +17,11 @@ export function callStore(
   });
 }
 
-/** @param url of a running {@link STORE_WORKER} */
+/**
+ * Defines the tests for one store.
+ *
+ * @param url Returns the URL of a running {@link STORE_WORKER}.
+ */
 export function storeSuite(url: () => string): void {
   const put = async (key: string, body: Uint8Array, bytes = body.length) =>
     (await callStore(url(), "put", { key, bytes }, body)).text();
@@ -34,7 +38,7 @@ export function storeSuite(url: () => string): void {
     },
   );
 
-  test("a range has exactly its bytes", async () => {
+  test("a range read returns exactly the requested bytes", async () => {
     const bytes = bytesOf("ranges", 1_000);
     await put("ranges/0", bytes);
     for (const [offset, length] of [
@@ -48,25 +52,28 @@ export function storeSuite(url: () => string): void {
       );
   });
 
-  test("an object that does not exist is no failure", async () => {
+  test("a missing object isn't reported as a store failure", async () => {
     expect((await get("none/0")).status).toBe(404);
     expect((await get("none/0", { offset: 0, length: 1 })).status).toBe(404);
     expect(await list("none/")).toEqual([]);
   });
 
-  test.for([999, 1_001])("a body of %i bytes in place of 1000 stores nothing", async (size) => {
-    expect(await put(`broken/${size}`, bytesOf("broken", size), 1_000)).toContain("Error");
-    expect(await list("broken/")).toEqual([]);
-  });
+  test.for([999, 1_001])(
+    "nothing is stored if the body has %i bytes instead of the declared 1000",
+    async (size) => {
+      expect(await put(`broken/${size}`, bytesOf("broken", size), 1_000)).toContain("Error");
+      expect(await list("broken/")).toEqual([]);
+    },
+  );
 
-  test("a body that stalls is broken off as the client's fault, and stores nothing", async () => {
+  test("a stalled upload is aborted as the client's fault, and stores nothing", async () => {
     const body = new ReadableStream({ start: (stream) => stream.enqueue(bytesOf("slow", 5)) });
     const answer = await callStore(url(), "put", { key: "slow/0", bytes: 10, ms: 1_000 }, body);
     expect(answer.status).toBe(503);
     expect(await list("slow/")).toEqual([]);
   });
 
-  test("lists have the keys with the prefix, and deleted objects are gone at once", async () => {
+  test("listings filter by prefix, and deleted objects disappear immediately", async () => {
     for (const key of ["l/a/0.x", "l/a/1.x", "l/a/2.x", "l/ab/0.x"]) await put(key, bytesOf(key, 3));
     expect(await list("l/a/")).toEqual(["l/a/0.x", "l/a/1.x", "l/a/2.x"]);
     for (const keys of [[], ["l/a/0.x", "l/a/never", "l/a/2.x"], ["l/a/0.x"]])

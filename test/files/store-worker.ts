@@ -1,10 +1,13 @@
-/** The store that the variables name, over HTTP, so that its cases run against the real runtime's streams and `fetch`. */
+/**
+ * A test Worker that exposes the configured file store over HTTP, so that the store's tests use workerd's
+ * real streams and `fetch`.
+ */
 import { parseConfiguration } from "../../src/config/configuration.ts";
 import { fileStoreOf, NO_STORE } from "../../src/files/index.ts";
 import { putPart, SlowClient } from "../../src/files/parts.ts";
 import type { Bytes } from "../../src/files/store.ts";
 
-/** The runtime's configuration names this class. */
+/** A stub, because the runtime's configuration requires this export. */
 export class Replica {}
 
 async function answer(request: Request, env: Record<string, unknown>): Promise<Response> {

@@ -1,4 +1,4 @@
-/** Seeded bytes, tokens, and a prover that does what a test says. */
+/** Helpers for the file tests: deterministic file contents, test tokens and leases. */
 import { createHash } from "node:crypto";
 import type { LeaseOffer } from "../../src/api/workers.ts";
 import type { Client } from "../../src/client/index.ts";
@@ -17,7 +17,7 @@ export async function hashOfStored(client: Client, file_id: string): Promise<str
   return hash.digest("hex");
 }
 
-/** Each token is its own name. */
+/** The role of each test token. A token's secret is the same as its name. */
 const ROLES = {
   ann: "submitter",
   bob: "submitter",
@@ -32,7 +32,7 @@ export const TROIKA_TOKENS = JSON.stringify(
   Object.entries(ROLES).map(([name, role]) => ({ name, role, sha256: sha256Of(name) })),
 );
 
-/** Registers a worker with the name of the circuit, and pulls. */
+/** Registers a worker named after the circuit, and pulls one lease if there is one. */
 export async function leaseOf(
   client: Client,
   circuit: string,

@@ -1,4 +1,4 @@
-/** Modules as one file each, as they would be deployed or loaded by a page. */
+/** Bundles modules for tests, as they would be deployed or loaded in a browser. */
 
 import { hash } from "node:crypto";
 import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
@@ -15,7 +15,10 @@ const WORKER = new URL("../../src/worker.ts", import.meta.url);
 
 export type { WorkerBundle };
 
-/** Without comments and indentation, workerd starts with a sixth less CPU time. Benchmarks keep the text that users run. */
+/**
+ * Strips comments and whitespace, which cuts workerd's startup CPU time by a sixth. Benchmarks skip this, so
+ * that they measure the code that users run.
+ */
 const compact: Plugin = {
   name: "compact",
   setup: ({ initialOptions }) => void Object.assign(initialOptions, { minifyWhitespace: true }),
@@ -24,8 +27,9 @@ const compact: Plugin = {
 const workers = new Map<string, Promise<WorkerBundle>>();
 
 /**
- * The Worker, or one made around it: built once per process. Where a run of tests has a directory for it, each one is
- * built once in all of its processes, unless it contains a fault.
+ * Bundles the Worker, or a test wrapper around it, and caches the result for this process. If the test run
+ * has a shared bundle directory, all its processes share one build, unless a mutation fault is being
+ * injected.
  */
 export function bundleWorker(entry: URL = WORKER): Promise<WorkerBundle> {
   const path = fileURLToPath(entry);
@@ -55,7 +59,10 @@ async function bundledWorker(entry: string): Promise<WorkerBundle> {
   }
 }
 
-/** `iife` is for a page: what the module exports becomes the global `bundled`. */
+/**
+ * Bundles a module into a string. With `iife`, which is meant for browsers, its exports become the global
+ * `bundled`.
+ */
 export async function bundle(entry: URL, format: Format): Promise<string> {
   const { outputFiles } = await build({
     ...bundling(format),

@@ -1,10 +1,12 @@
-/** Where the processes of one run of tests leave for each other what they have bundled or downloaded. */
+/**
+ * A Vitest global setup that creates a directory in which a test run's processes share bundles and downloads.
+ */
 import { chmod, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestProject } from "vitest/node";
 
-/** Names the directory in the environment of the processes. */
+/** The environment variable that holds the directory's path. */
 export const BUNDLES = "TROIKA_TEST_BUNDLES";
 
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
@@ -12,7 +14,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   // The package tests run npm as another user, who needs to reach its cache here.
   await chmod(directory, 0o711);
   process.env[BUNDLES] = directory;
-  // In watch mode, when something was edited.
+  // In watch mode, discard the cached bundles after each edit.
   project.onTestsRerun(async () => {
     for (const name of ["workers", "packed-pool"])
       await rm(join(directory, name), { recursive: true, force: true });

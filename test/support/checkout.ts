@@ -1,4 +1,4 @@
-/** The sources of another commit, in a temporary folder from which its Worker can be bundled. */
+/** Extracts another commit's sources to a temporary directory, so that its Worker can be bundled. */
 import { execFile } from "node:child_process";
 import { cp, mkdtemp, readFile, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -28,8 +28,11 @@ async function commitOf(ref: string): Promise<string> {
 }
 
 /**
- * The folder is removed when this process ends. The clone itself is not changed.
- * @param programs whether the commit needs its own programs that bundle and run the Worker, as its `troika serve` does
+ * Extracts `ref` to a temporary directory, which is removed when this process exits. The repository isn't
+ * modified.
+ *
+ * @param programs Whether to also install the binaries that bundle and run the Worker, which the commit's
+ *   `troika serve` needs.
  */
 export async function checkOut(
   ref: string,
@@ -41,7 +44,7 @@ export async function checkOut(
   const archive = join(directory, "sources.tar");
   await run("git", ["archive", "--output", archive, commit], { cwd: ROOT });
   await run("tar", ["-xf", archive, "-C", directory]);
-  // The pages are not measured, and building them needs more packages.
+  // Reuse the current dashboard. It isn't benchmarked, and building it would require more packages.
   await buildDashboard();
   await cp(join(ROOT, ".dashboard"), join(directory, ".dashboard"), { recursive: true });
   const [ours, theirs] = await Promise.all(
@@ -50,8 +53,8 @@ export async function checkOut(
   if (ours === theirs) await symlink(join(ROOT, "node_modules"), join(directory, "node_modules"));
   else {
     note(`${LOCK} differs: npm installs the packages of ${commit.slice(0, 7)}`);
-    // `npm ci` refuses the lock files of some commits, which lack packages for other platforms.
-    // `npm install` takes the versions from them too.
+    // `npm ci` rejects some commits' lockfiles, because they omit packages for other platforms. `npm install`
+    // still uses the locked versions.
     const scope = [...(programs ? [] : ["--omit=optional"]), "--ignore-scripts", "--no-audit", "--no-fund"];
     await run("npm", ["install", ...scope], { cwd: directory });
   }

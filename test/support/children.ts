@@ -1,16 +1,20 @@
-/** Programs that a measurement starts, and what they store: they end with it, however it ends short of `kill -9`. */
+/**
+ * Cleans up the child processes and temporary directories of tests and benchmarks when this process exits,
+ * unless it is killed with SIGKILL.
+ */
 import type { ChildProcess } from "node:child_process";
 import { rmSync } from "node:fs";
 
 /**
- * Linux can divide the CPU among sessions before it divides it among their processes. Under CI's load, replicas that share the session of all
- * test workers then stall for long enough to cause elections. Elsewhere they stay in the process group, which `mutate` kills after a timeout.
+ * Spawn options that give a child its own session in CI. Linux can divide CPU time among sessions first, so
+ * under CI's load, replicas that share a session with all the test workers stall long enough to cause
+ * elections. Outside CI, children stay in our process group, which `mutate` kills after a timeout.
  */
 export const OWN_SESSION = { detached: Boolean(process.env.CI) };
 
-/** And the signals that end them. */
+/** The child processes to kill on exit, and the signal to send to each. */
 const children = new Map<ChildProcess, NodeJS.Signals>();
-/** Leaders of process groups: what they start ends with them. */
+/** Process group leaders, whose entire groups are killed on exit. */
 const leaders = new Set<ChildProcess>();
 const directories = new Set<string>();
 const undoing = new Set<() => void>();
@@ -23,23 +27,23 @@ process.on("exit", () => {
 });
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => process.exit(1));
 
-/** `kill -9` of a process that was started `detached`, and of all that it started. */
+/** Sends SIGKILL to the process group of a child that was spawned with `detached`. */
 export function killGroup({ pid }: ChildProcess): void {
   if (pid === undefined) return;
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // It has ended by itself.
+    // The group has already exited.
   }
 }
 
-/** It is removed then, if it is still there. */
+/** Removes `directory` when this process exits, if it still exists. */
 export function directoryEndsWithUs(directory: string): string {
   directories.add(directory);
   return directory;
 }
 
-/** Returns a function that calls `undo` now. Otherwise it is called at the end. */
+/** Runs `undo` when this process exits. Call the returned function to run it earlier instead. */
 export function undoneWithUs(undo: () => void): () => void {
   undoing.add(undo);
   return () => {
@@ -47,7 +51,9 @@ export function undoneWithUs(undo: () => void): () => void {
   };
 }
 
-/** For one that was started `detached`. */
+/**
+ * Kills the child's process group when this process exits. The child must have been spawned with `detached`.
+ */
 export function groupEndsWithUs<Child extends ChildProcess>(leader: Child): Child {
   leaders.add(leader);
   leader.once("exit", () => leaders.delete(leader));

@@ -1,4 +1,4 @@
-/** A stand-in for Cloudflare's API on loopback, which the real wrangler uses until the test ends. */
+/** A fake Cloudflare API on loopback, which the real wrangler talks to for the duration of a test. */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -23,17 +23,19 @@ export interface Binding {
 
 export const TOKENS: Binding = { type: "secret_text", name: "TROIKA_TOKENS" };
 
-/** What the account has. A test can read it, and can make calls fail. */
+/** The fake account's state. Tests can inspect it and inject API errors. */
 export class Account {
   readonly scripts = new Map<string, readonly Binding[]>();
   readonly bundles = new Map<string, WorkerBundle>();
   readonly buckets = new Set<string>();
   /** The scripts whose workers.dev address is off. */
   readonly withoutWorkersDev = new Set<string>();
-  /** Returns the code of the error with which a call fails, and has no effect. */
+  /**
+   * Override this to inject errors. If it returns a Cloudflare error code, the call fails and has no effect.
+   */
   refusal: (method: string, url: string) => number | undefined = () => undefined;
 
-  /** An upload replaces all bindings but the secrets. */
+  /** Stores an uploaded script, replacing all its bindings except existing secrets. */
   async upload(script: string, form: FormData): Promise<void> {
     const metadata = JSON.parse(String(form.get("metadata")));
     const given: readonly Binding[] = metadata.bindings;
@@ -57,9 +59,10 @@ export class Account {
 }
 
 /**
- * Returns the list to which all calls about scripts are added.
- * @param bindings the Durable Objects of the scripts that exist
- * @param code of the error for another script
+ * Starts the fake API and points wrangler at it. Returns an array that records every script-related call.
+ *
+ * @param bindings The scripts that already exist, with the names of their Durable Object bindings.
+ * @param code The error code to return for any other script.
  */
 export async function startApi(
   bindings: Readonly<Record<string, readonly string[]>> = {},
@@ -72,7 +75,7 @@ export async function startApi(
       ...names.map((name) => ({ type: "durable_object_namespace", name })),
       ...(names.length > 0 ? [TOKENS] : []),
     ]);
-  /** A number is the code of an error. */
+  /** Returns the call's result, or a numeric error code. */
   function resultOf({ method, script, part, body }: ApiCall, url: string): unknown {
     if (url.endsWith("/r2/buckets") && method === "POST") {
       const { name } = JSON.parse(body);

@@ -1,6 +1,7 @@
 /**
- * A project that deploys with the real wrangler to the stand-in for Cloudflare's API. The uploaded bundle runs on workerd, with the
- * uploaded variables and secrets. This process sends requests for a script's address there, and no request leaves the machine.
+ * A test project that uses the real wrangler to deploy to the fake Cloudflare API. The uploaded bundle then
+ * runs on workerd with the uploaded variables and secrets. `fetch` is stubbed to route each script's URL
+ * there, so no request leaves the machine.
  */
 import { mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,7 +26,12 @@ export interface CloudflareProject {
   deploy(...args: readonly string[]): ReturnType<typeof troika>;
 }
 
-/** @param uploaded with `tiny`, wrangler bundles an empty Worker, which is quicker, and the tests' own bundle runs in its place */
+/**
+ * Creates a project for the current test.
+ *
+ * @param uploaded With `tiny`, wrangler bundles an empty Worker to save time, and the tests' own bundle runs
+ *   in its place.
+ */
 export async function openProject(uploaded: "real" | "tiny"): Promise<CloudflareProject> {
   const root = realpathSync(mkdtempSync(join(tmpdir(), "troika team's ")));
   const account = new Account();

@@ -1,9 +1,9 @@
-/** Finds ports for a local cluster, which uses several in a row. */
+/** Finds free ports for a local cluster, which uses several at fixed offsets. */
 
 import { portState } from "../../cli/system/ports.ts";
 import { freePort } from "./ports.ts";
 
-/** After the port of the router: the metrics of the pool, and three replicas. */
+/** Offsets from the router's port, for the pool's metrics and the three replicas. */
 const OTHERS = [9, 10, 11, 12];
 
 export async function areFree(port: number): Promise<boolean> {

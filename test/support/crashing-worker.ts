@@ -1,10 +1,10 @@
 /**
- * The deployed Worker, with replicas that can be struck down between their statements. Built for tests alone: nothing
- * of it is in the bundle that is deployed.
+ * A test-only wrapper around the Worker that can crash a replica between SQL statements. None of it is in the
+ * deployed bundle.
  *
- * `POST /strike/<replica>` with an {@link Order} arms it. A replica that is to `abort` ends there, with what it had not
- * flushed; one that is to `hold` says so in the log and stands still in the midst of its transaction, until the test
- * kills the process.
+ * To arm a crash, send an {@link Order} to `POST /strike/<replica>`. With `abort`, the replica aborts at that
+ * step and loses any unflushed writes. With `hold`, it logs the step and blocks in mid-transaction until the
+ * test kills the process.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
 import { MATTERS, type Order, Strike, stepping } from "./steps.ts";
@@ -16,7 +16,10 @@ interface Env {
   readonly CLUSTER_ID: string;
 }
 
-/** All replicas share one isolate here: an order outlives the instance that it strikes, and ends with the process. */
+/**
+ * The armed crashes, keyed by replica name. All replicas share one isolate here, so this map survives a
+ * replica's restart, but not the process's.
+ */
 const orders = new Map<string, { readonly how: Order["how"]; readonly strike: Strike }>();
 
 function nameOf({ id }: DurableObjectState): string {
@@ -31,7 +34,7 @@ function strikable(context: DurableObjectState): DurableObjectState {
     orders.delete(name);
     const text = `struck: ${name} ${order.how} at: ${step}`;
     console.log(text);
-    // The clock goes on here while nothing else does.
+    // Busy-wait to block the entire thread. On local workerd, the clock keeps advancing during the loop.
     for (const began = Date.now(); order.how === "hold" && Date.now() - began < HOLD_MS; );
     context.abort(text);
     throw new Error(text);

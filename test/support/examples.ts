@@ -1,4 +1,6 @@
-/** Runs the programs in `examples`. They import the package, which here is the source and not an earlier build. */
+/**
+ * Runs the programs in `examples`, resolving `troika/client` to the source instead of a possibly stale build.
+ */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -11,7 +13,7 @@ export function examplePath(path: string): string {
   return fileURLToPath(new URL(`../../examples/${path}`, import.meta.url));
 }
 
-/** Resolves to what it has printed. */
+/** Runs an example and returns its stdout. */
 export async function runExample(path: string): Promise<string> {
   const hook = `data:text/javascript,${encodeURIComponent(HOOK)}`;
   return (await promisify(execFile)(process.execPath, ["--import", hook, examplePath(path)])).stdout;

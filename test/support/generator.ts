@@ -1,6 +1,7 @@
 /**
- * The load generator for all systems. It is a closed loop: each connection sends its next request when it has received
- * the last response. Only requests that were acknowledged within the measured time count.
+ * The load generator for every benchmarked system. By default it runs a closed loop, in which each connection
+ * waits for a response before sending its next request. Only requests acknowledged within the measurement
+ * window count.
  */
 import { createHistogram } from "node:perf_hooks";
 import { Pool } from "undici";
@@ -8,7 +9,7 @@ import { Pool } from "undici";
 export interface Load {
   readonly connections: number;
   readonly seconds: number;
-  /** Not counted. */
+  /** How long to run before measuring. Defaults to one second. */
   readonly warmup_seconds?: number;
 }
 
@@ -21,7 +22,7 @@ export interface Measured {
   readonly count: number;
 }
 
-/** One request of one connection; resolves when it is acknowledged, rejects when it is not. */
+/** Sends one request on the given connection. Resolves once it is acknowledged, and rejects if it fails. */
 export type Send = (connection: number) => Promise<void>;
 
 export async function drive(
@@ -86,7 +87,7 @@ export async function paced(
   return counted.measured();
 }
 
-/** What was sent and acknowledged between two moments. */
+/** Records the latencies of requests that were both sent and acknowledged within the measurement window. */
 class Counted {
   readonly ends: number;
   readonly #begins: number;
@@ -131,14 +132,17 @@ export class HttpError extends Error {
 
 export interface Http {
   readonly url: string;
-  /** The parsed answer; anything but a 2xx is an error with the status and the text in it. */
+  /**
+   * Returns the parsed response. Throws an `HttpError` with the status and body for anything other than a
+   * 2xx.
+   */
   post<Body = unknown>(path: string, body: unknown): Promise<Body>;
   put<Body = unknown>(path: string, body: unknown): Promise<Body>;
   get<Body = unknown>(path: string): Promise<Body>;
   close(): Promise<void>;
 }
 
-/** Keeps so many connections open and never has two requests on one of them. */
+/** Creates an HTTP client with the given number of keep-alive connections and no pipelining. */
 export function httpTo(url: string, connections: number, token?: string): Http {
   const pool = new Pool(url, { connections, pipelining: 1 });
   const ask = async <Body>(method: "GET" | "POST" | "PUT", path: string, body?: string): Promise<Body> => {

@@ -82,7 +82,7 @@ export async function recovery(
   }
 }
 
-/** Milliseconds between two acknowledgements after `since`, at most. */
+/** Returns the longest gap between consecutive acknowledgments after `since`, in milliseconds. */
 export function longestGap(acknowledged: readonly AcknowledgedEvent[], since = 0): number {
   const times = acknowledged.map(({ at }) => at).filter((at) => at >= since);
   times.sort((a, b) => a - b);

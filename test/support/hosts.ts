@@ -1,6 +1,7 @@
 /**
- * A cluster of three processes with a directory each, as on three hosts: they reach each other by HTTPS with certificates, and a
- * process can be killed, frozen, disconnected or upgraded. Clients reach the routers at loopback ports without TLS.
+ * Simulates a three-host cluster with three processes, each with its own directory. The hosts connect to each
+ * other over mutual TLS, and each can be killed, frozen, partitioned or upgraded. Clients use plain HTTP on
+ * loopback ports.
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
@@ -26,7 +27,10 @@ import { freePort } from "./ports.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 
-/** `hosts init` demands a token for addresses of other machines. The processes here run without. */
+/**
+ * A placeholder, because `hosts init` requires a token for non-local addresses. The hosts here run without
+ * tokens.
+ */
 const UNUSED_TOKEN = JSON.stringify([{ name: "unused", role: "viewer", sha256: "0".repeat(64) }]);
 
 /** A bundled Worker, as files for workerd. */
@@ -41,29 +45,29 @@ export interface Host {
   /** The URL of the host's router. */
   readonly url: string;
   readonly pid: number;
-  /** With another Worker from now on, if there is one. */
+  /** Starts the host. If `worker` is given, the host runs that build from now on. */
   start(worker?: BuiltWorker): Promise<void>;
-  /** As `troika serve` ends it: hands leadership over first. */
+  /** Stops the host gracefully, transferring leadership first as `troika serve` does. */
   stop(): Promise<void>;
-  /** `kill -9`; resolves when the process is gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   kill(): Promise<void>;
-  /** `SIGSTOP`: its connections stay open, and nothing answers. */
+  /** Sends SIGSTOP, so that the host stops responding while its connections stay open. */
   freeze(): void;
   thaw(): void;
   /** Deletes the storage. The host must not be running. */
   loseStorage(): Promise<void>;
 }
 
-/** Clients of a measurement use its router, so it is never the one that fails. */
+/** The host whose router the clients connect to. It is never chosen as the one to fail. */
 export const ENTRY = "coordinator-1";
 
 export interface Hosts {
   readonly group: Group;
-  /** The leader, which is not {@link ENTRY}. */
+  /** Returns the leader's host, first transferring leadership away from {@link ENTRY} if necessary. */
   victim(): Promise<Host>;
-  /** By the name of the replica. */
+  /** The hosts, keyed by replica name. */
   readonly hosts: ReadonlyMap<string, Host>;
-  /** Between the hosts. Clients reach a host that is cut off. */
+  /** The network links between the hosts, if enabled. Clients can still reach a partitioned host. */
   readonly links: Links | undefined;
   /** Every line that the Workers logged. */
   readonly logs: string[];
@@ -72,13 +76,13 @@ export interface Hosts {
 
 export interface HostsOptions {
   readonly variables?: Readonly<Record<string, string>>;
-  /** Variables in which a host differs, by the name of its replica. */
+  /** Per-host overrides of `variables`, keyed by replica name. */
   readonly differences?: Readonly<Record<string, Readonly<Record<string, string>>>>;
-  /** Links that can be cut, which need root. */
+  /** Run each host in a network namespace, so that it can be partitioned. Requires root. */
   readonly links?: boolean;
-  /** By default that of this checkout. */
+  /** The Worker to run. Defaults to a build of this checkout. */
   readonly worker?: BuiltWorker;
-  /** More variables for the process of the host with this directory. */
+  /** Returns extra environment variables for the host with the given directory. */
   readonly environment?: (directory: string) => Readonly<Record<string, string>>;
 }
 
@@ -197,7 +201,10 @@ class HostProcess implements Host {
     this.#child = child;
   }
 
-  /** The socket for clients is opened outside of the host's network, so it stays reachable if the link is cut. */
+  /**
+   * Spawns workerd in the host's network namespace. The client socket is opened outside it, so it stays
+   * reachable during a partition.
+   */
   async #spawnInside(links: Links, args: readonly string[]): Promise<ChildProcess> {
     const listening = await listen(Number(new URL(this.url).port));
     const [command = "", ...rest] = links.inside(this.settings.replica, [WORKERD, ...args]);
@@ -247,7 +254,10 @@ class HostProcess implements Host {
   }
 }
 
-/** A socket for a process that is started at once. This process accepts no connection. */
+/**
+ * Opens a listening socket for a child process to inherit. Spawn the child immediately, so that this process
+ * doesn't accept any connections.
+ */
 async function listen(port: number): Promise<{ readonly fd: number; close(): void }> {
   const server = createServer();
   server.listen(port, "127.0.0.1");

@@ -1,4 +1,7 @@
-/** JSON as other languages write it, and a reader of its exact values that shares no code with the product. */
+/**
+ * Generates JSON as other languages write it, and provides a lossless parser that shares no code with
+ * Troika's.
+ */
 import fc from "./properties.ts";
 
 const number = fc.oneof(
@@ -11,7 +14,10 @@ const number = fc.oneof(
 const string = fc
   .oneof(fc.string({ unit: "binary" }), fc.stringMatching(/^["\\,:0-9eE.-]{0,20}$/))
   .map((text) => JSON.stringify(text));
-/** Names have no escapes: Node 24 mistakes one for another (https://github.com/nodejs/node/issues/63785). */
+/**
+ * Object keys have no escape sequences, because Node 24 can confuse such keys
+ * (https://github.com/nodejs/node/issues/63785).
+ */
 const name = fc.oneof(fc.stringMatching(/^[a-z0-9][ae.0-9,:-]{0,5}$/), fc.constant("__proto__"));
 
 export const jsonTexts = fc.letrec<{ value: string; object: string }>((tie) => ({
@@ -28,7 +34,10 @@ export const jsonTexts = fc.letrec<{ value: string; object: string }>((tie) => (
     .map((fields) => `{${fields.map(([key, value]) => `"${key}": ${value}`).join(",\n")}}`),
 }));
 
-/** Each number becomes `{sign, digits, exponent}` without zeros at the end, so that equal values are equal. */
+/**
+ * Parses JSON losslessly. Each number becomes `{sign, digits, exponent}` without trailing zeros, so that
+ * different notations of a value compare equal.
+ */
 export function exactValueOf(text: string): unknown {
   return JSON.parse(text, (_, value: unknown, context?: { readonly source?: string }) => {
     if (typeof value !== "number") return value;

@@ -18,7 +18,7 @@ test("the full CI run includes every test file", () => {
   const run = projects.flatMap(({ test: { name, include } }) =>
     prefixes.some((prefix) => name.startsWith(prefix)) ? include : [],
   );
-  // The test of the package runs an example's own test, in a project that has installed Troika.
+  // The package test also runs an example's tests, in a project that has Troika installed.
   run.push(
     ...(readFileSync(new URL("test/package/package.test.ts", ROOT), "utf8").match(
       /examples\/\S+\.test\.ts/g,
@@ -29,7 +29,7 @@ test("the full CI run includes every test file", () => {
   expect(run.toSorted()).toEqual(files.toSorted());
 });
 
-test("the files that start first exist", () => {
+test("every file in SLOWEST exists", () => {
   expect(SLOWEST.filter((file) => !existsSync(new URL(file, ROOT)))).toEqual([]);
 });
 
@@ -42,6 +42,6 @@ test("each slow file exists and is listed once", () => {
   expect(selected.toSorted()).toEqual(SLOW.toSorted());
 });
 
-test("no file of `npm test` is listed as slow", () => {
+test("no file that `npm test` runs is listed as slow", () => {
   expect(SLOW.filter((file) => ["unit", "smoke"].includes(layerOf(file)))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /**
- * The deployed Worker on storage that has the platform's limits, which a local workerd does not enforce: 2 MB in a row,
- * and `STORAGE_LIMIT_MB` in a database. Built for tests alone.
+ * A test-only wrapper around the Worker that enforces the Cloudflare storage limits that local workerd
+ * doesn't: 2 MB per row, and `STORAGE_LIMIT_MB` per database.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
 
@@ -13,7 +13,7 @@ interface Limits {
 let isLimited = false;
 const utf8 = new TextEncoder();
 
-/** Wraps the methods of the storage's class, so one call covers all objects. */
+/** Enforces the limits by patching the `SqlStorage` prototype, so one call covers all Durable Objects. */
 function limit(sql: SqlStorage, databaseBytesMax: number): void {
   if (isLimited) return;
   isLimited = true;

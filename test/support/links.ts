@@ -1,6 +1,7 @@
 /**
- * A network namespace for each host, with a link to one switch. The link can be cut: then all packets are lost in both directions,
- * and no connection is told. Needs Linux, root and iproute2. The machine's own network does not change.
+ * Gives each host a network namespace with a link to a shared switch. Cutting a link silently drops all
+ * packets in both directions, without closing any connections. Requires Linux, root and iproute2, and doesn't
+ * affect the machine's own network.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync } from "node:fs";
@@ -15,11 +16,14 @@ export interface Links {
   /** The address of each host, which only the other hosts can reach. */
   readonly addresses: ReadonlyMap<string, string>;
   namespaceOf(host: string): string;
-  /** The command that runs `command` in the network of a host, as the same process. */
+  /** Wraps `command` so that it runs in the host's network namespace, without an intermediate process. */
   inside(host: string, command: readonly string[]): readonly string[];
   cut(host: string): void;
   restore(host: string): void;
-  /** Delays all packets, once for these links. It needs Debian's vde-switch and vde-wirefilter. */
+  /**
+   * Adds latency to all links. It can be called only once, and requires Debian's vde-switch and
+   * vde-wirefilter.
+   */
   delay(round_trip_ms: number): Promise<void>;
   /** Limits what each host sends and receives. A packet that would wait for longer than `queue_ms` is dropped. */
   throttle(mbit_per_s: number, queue_ms: number): void;
@@ -30,7 +34,10 @@ function ip(...args: readonly string[]): void {
   execFileSync("ip", args, { stdio: ["ignore", "ignore", "pipe"] });
 }
 
-/** Why links cannot be cut here; undefined if they can. With `CI` set, that is an error. */
+/**
+ * Returns the reason why network namespaces are unavailable, or undefined if they work. In CI, it throws the
+ * reason instead.
+ */
 export function linksMissing(): string | undefined {
   const name = `troika-${process.pid}-probe`;
   try {
@@ -44,7 +51,10 @@ export function linksMissing(): string | undefined {
   }
 }
 
-/** Drops the packets that match one of these expressions of nftables, in a namespace that {@link createLinks} has made. */
+/**
+ * Drops packets that match any of the given nftables expressions, in a namespace created by {@link
+ * createLinks}.
+ */
 export function dropPackets(
   namespace: string,
   matches: { readonly input?: readonly string[]; readonly output?: readonly string[] },
@@ -56,7 +66,10 @@ export function dropPackets(
   execFileSync("nsenter", [`--net=/run/netns/${namespace}`, "nft", `table ip cut { ${chains.join(" ")} }`]);
 }
 
-/** Puts wirefilter between the link of a host and the switch. Unlike netem, it needs no module of the kernel. */
+/**
+ * Adds latency by inserting wirefilter between a host's link and the switch. Unlike netem, it needs no kernel
+ * module.
+ */
 async function delayLink(
   hub: string,
   link: string,
@@ -66,7 +79,7 @@ async function delayLink(
 ): Promise<void> {
   const [near, far, bridge] = [`near${nth}`, `far${nth}`, `bridge${nth}`];
   const sockets = join(directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-link-"))), "hub");
-  // Both programs end when their input does.
+  // Keep stdin open, because both programs exit when it closes.
   const start = (...command: readonly string[]): void => {
     const inside = [`--net=/run/netns/${hub}`, ...command];
     started.push(endsWithUs(spawn("nsenter", inside, { stdio: ["pipe", "ignore", "ignore"] })));
@@ -92,7 +105,7 @@ export function createLinks(hosts: readonly string[]): Links {
   const [hub, namespaceOf] = [`${prefix}-switch`, (host: string) => `${prefix}-${host}`];
   const created: string[] = [];
   const filters: ChildProcess[] = [];
-  /** A link exists as long as the namespaces at its ends. */
+  /** Deleting the namespaces also removes the links between them. */
   const remove = undoneWithUs(() => {
     for (const filter of filters) filter.kill("SIGKILL");
     for (const name of created.splice(0)) ip("netns", "del", name);

@@ -1,10 +1,13 @@
-/** Each host runs from its own copy of its directory, as on a real machine. A later `hosts init` changes only the operator's folder. */
+/**
+ * Gives each host its own copy of its directory, as on a real machine, so that a later `hosts init` changes
+ * only the operator's copy.
+ */
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 
 /**
- * Copies these files from the operator's folder `root/hosts` to the machine of a host, or all files if none is named.
- * Returns the host's directory on its machine.
+ * Copies the given files (by default, all of them) from the operator's `root/hosts` directory to a host's
+ * machine. Returns the host's directory on that machine.
  */
 export function copyToMachine(root: string, name: string, ...files: readonly string[]): string {
   const machine = join(root, "machines", name);

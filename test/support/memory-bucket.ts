@@ -1,4 +1,7 @@
-/** As much of S3 as Troika uses, for tests of replicas on plain workerd, which has no R2. `test/files` tests real stores. */
+/**
+ * An in-memory fake of the S3 calls that Troika uses, for tests on plain workerd, which has no R2.
+ * `test/files` tests real stores.
+ */
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -6,7 +9,7 @@ import type { AddressInfo } from "node:net";
 export interface MemoryBucket {
   readonly variables: Record<string, string>;
   readonly objects: ReadonlyMap<string, Buffer>;
-  /** Returns whether it has answered the request itself. */
+  /** A hook for injecting faults. It returns true if it has responded to the request itself. */
   disturb?: ((method: string | undefined, key: string, response: ServerResponse) => boolean) | undefined;
   close(): void;
 }

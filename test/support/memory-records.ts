@@ -1,4 +1,4 @@
-/** Records in memory only, for tests and simulations. */
+/** An in-memory implementation of `Records`, for tests and simulations. */
 import type { Records, RecordTypes, Table } from "../../src/state-machine/record-store.ts";
 import type { TaskRecord } from "../../src/state-machine/records.ts";
 import { hasEnded } from "../../src/state-machine/task-status.ts";

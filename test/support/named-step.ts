@@ -4,7 +4,10 @@ import { vi } from "vitest";
 /** Each step has as much time as an ordinary test. */
 export const STEP_MS = 120_000;
 
-/** Runs `action`, and puts `name` into the message of its failure or timeout. Stubbed environment variables end with the step. */
+/**
+ * Runs `action`, and includes `name` in the error if it fails or times out. Restores any stubbed environment
+ * variables afterward.
+ */
 export async function step(name: string, action: () => unknown): Promise<void> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const timeout = new Promise((_, reject) => {

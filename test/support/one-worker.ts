@@ -1,9 +1,13 @@
-/** One module as a Worker on workerd, on a loopback port of its own, and nothing else beside it. */
+/** Runs a single module as a standalone Worker on workerd, on a free loopback port. */
 import { Log, LogLevel, Miniflare, type MiniflareOptions } from "miniflare";
 
 type Config = Extract<MiniflareOptions, { readonly workers: unknown }>["workers"][number]["config"];
 
-/** @param more bindings and exported classes */
+/**
+ * Starts a Worker from the source code in `contents`.
+ *
+ * @param more Extra configuration, such as bindings and exported classes.
+ */
 export function oneWorker(name: string, contents: string, more: Partial<Config> = {}): Miniflare {
   return new Miniflare({
     host: "127.0.0.1",

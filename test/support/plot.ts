@@ -1,9 +1,9 @@
-/** Curves over one time axis, panel below panel, as an SVG file that needs nothing else. */
+/** Renders time series as a self-contained SVG, in stacked panels that share a time axis. */
 
 export interface Curve {
   readonly name: string;
   readonly colour: string;
-  /** By time; a null is a gap. */
+  /** The data points in time order. A null value leaves a gap in the line. */
   readonly points: readonly (readonly [at: number, value: number | null])[];
 }
 
@@ -33,7 +33,7 @@ const GAP = 46;
 const escaped = (text: string): string =>
   text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll('"', "&quot;");
 
-/** The next of 1, 2, 5, 10, 20, … */
+/** Rounds up to the next value in the sequence 1, 2, 5, 10, 20, … */
 function ceiling(value: number): number {
   if (!(value > 0)) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

@@ -13,17 +13,24 @@ const BLOCKS = 1_000 / BLOCK_LENGTH;
 /** Vitest numbers its workers from 1, and block 0 is for programs outside Vitest. */
 export const MAX_TEST_WORKERS = BLOCKS - 1;
 
-/** Runs that share a machine keep apart by setting `FIRST_PORT_BLOCK`. */
+/** Concurrent test runs on one machine can avoid collisions by setting `FIRST_PORT_BLOCK`. */
 const { VITEST_POOL_ID = "0", FIRST_PORT_BLOCK = "0" } = process.env;
 const block = (Number(FIRST_PORT_BLOCK) + Number(VITEST_POOL_ID)) % BLOCKS;
 
 const isOurs = (port: number): boolean => port < END && Math.floor(port / BLOCK_LENGTH) % BLOCKS === block;
 
-/** Ports that were handed out may not be in use yet. They are offered again only after all others. */
+/**
+ * The ports that we've already returned. Their callers may not have bound them yet, so we reuse them only
+ * after all others.
+ */
 const handedOut = new Set<number>();
 let next = FIRST + Math.floor(Math.random() * (END - FIRST));
 
-/** @param offsets the distances to other ports that must also be free */
+/**
+ * Returns a free port from this process's blocks.
+ *
+ * @param offsets The offsets of additional ports that must also be free.
+ */
 export async function freePort(...offsets: readonly number[]): Promise<number> {
   for (let round = 0; round < 2; round++) {
     for (let tried = FIRST; tried < END; tried++) {

@@ -3,7 +3,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { freePort, MAX_TEST_WORKERS } from "./ports.ts";
 
-/** The ports that a worker with this number finds for five hosts. */
+/** Returns the ports that the given Vitest worker allocates for five hosts. */
 async function portsOf(worker: number): Promise<number[]> {
   const script = `
     const { freePort } = await import(${JSON.stringify(new URL("ports.ts", import.meta.url).href)});

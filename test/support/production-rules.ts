@@ -1,6 +1,9 @@
-/** Rules of Cloudflare that a local workerd lacks, for both stand-ins: production-worker.ts and test/replica/platform.ts. */
+/**
+ * Cloudflare's production limits, which local workerd doesn't enforce. Both simulators use them:
+ * production-worker.ts and test/replica/platform.ts.
+ */
 
-/** The platform does not document the number; users report 16. */
+/** Cloudflare doesn't document this limit, but users report 16. */
 export const CALL_DEPTH_MAX = 16;
 const WAITING_CONNECTIONS_MAX = 6;
 export const HIBERNATE_AFTER_MS = 10_000;
@@ -27,9 +30,12 @@ export function abortable<Result>(work: Promise<Result>, signal?: AbortSignal | 
   });
 }
 
-/** Calls that wait for their response. The limit is applied to a whole object, which is the harsher reading. */
+/**
+ * Limits the number of calls awaiting a response, and queues the rest. We apply the limit to an entire
+ * Durable Object, which is the stricter interpretation of Cloudflare's rule.
+ */
 export class Connections {
-  /** Under way or queued. */
+  /** The number of calls that are in flight or queued. */
   open = 0;
   readonly #queue: (() => void)[] = [];
 
@@ -45,17 +51,23 @@ export class Connections {
   }
 }
 
-/** What `POST /production` of production-worker.ts changes. The variable `PRODUCTION` has the first values, as JSON. */
+/**
+ * The conditions that production-worker.ts simulates. The `PRODUCTION` variable sets the initial values as
+ * JSON, and `POST /production` changes them.
+ */
 export interface Conditions {
   readonly round_trip_ms: number;
-  /** Until a write is confirmed. */
+  /** How long a storage write takes to become durable. */
   readonly write_ms: number;
   readonly depth_rule: DepthRule;
   /** Replicas whose calls fail with `.overloaded`. */
   readonly overloaded: readonly string[];
 }
 
-/** The answer of `/production`, since the process started. To read it touches no replica. */
+/**
+ * The statistics that `/production` returns, counted since the process started. Reading them doesn't call any
+ * replica.
+ */
 export interface Observed {
   deepest: number;
   depth_errors: number;

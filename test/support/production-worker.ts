@@ -1,7 +1,10 @@
 /**
- * The unchanged Worker under the rules of Cloudflare that a local workerd lacks: round-trip time, slowly confirmed writes behind the
- * output gate, call depth, six waiting connections and `.overloaded`. Hibernation is workerd's own, after ten idle seconds. The gate
- * holds responses, calls and alarms, but not the later chunks of a stream or the messages of a socket.
+ * Wraps the unmodified Worker to simulate Cloudflare behavior that local workerd lacks: network latency, slow
+ * writes behind the output gate, the call depth limit, the six-connection limit and `.overloaded` errors.
+ * workerd itself provides hibernation, after ten idle seconds.
+ *
+ * The simulated output gate delays responses, calls and alarms, but not a stream's later chunks or WebSocket
+ * messages.
  */
 import worker, { Replica as Deployed } from "../../src/worker.ts";
 import {
@@ -16,7 +19,7 @@ import {
 type Env = Parameters<typeof worker.fetch>[1];
 
 const DEPTH = "x-production-depth";
-/** The router and an alarm are the first level. */
+/** The call depth of the router and of an alarm. */
 const FIRST = 1;
 
 let conditions: Conditions = {
@@ -36,7 +39,7 @@ async function pause(ms: number): Promise<void> {
   if (ms > 0) await scheduler.wait(ms);
 }
 
-/** What the platform knows about the router or an object. */
+/** The state that the simulated platform tracks for the router or a Durable Object. */
 class Caller {
   /** The depth of the newest incoming request. */
   depth = FIRST;
@@ -49,8 +52,9 @@ class Caller {
   }
 
   /**
-   * Makes a call within the limit of six. An object has one limit, and the router has one for each request. The router's streams and
-   * sockets carry no request id, so they are not counted. A request has at most one of them for each replica.
+   * Makes a call, subject to the six-connection limit. The limit applies per Durable Object, or per request
+   * in the router. The router's streams and sockets have no request ID, so we don't count them, but a request
+   * opens at most one per replica.
    */
   async connect<Answer>(
     request_id: string | undefined,
@@ -118,7 +122,8 @@ function envOf(env: Env, caller: Caller): Env {
   if (!isConfigured) conditions = { ...conditions, ...JSON.parse(Reflect.get(env, "PRODUCTION") ?? "{}") };
   isConfigured = true;
   const REPLICA = {
-    // With the prefix a replica does not find the others in its isolate, and takes no shortcuts for a shared thread.
+    // The prefix keeps a replica from finding its peers in the same isolate, which would enable its shortcuts
+    // for a shared thread.
     idFromName: (name: string) => env.REPLICA.idFromName(`production/${name}`),
     get: (id: DurableObjectId) => distant(env.REPLICA.get(id), id.name?.split("/").at(-1) ?? "", caller),
   };

@@ -1,6 +1,6 @@
 /**
- * fast-check with a fixed seed: a run of the tests fails because of a change, and never by chance. To look for more, run the same
- * tests with others: `SEED=2 npx vitest run test/state-machine`.
+ * Configures fast-check with a fixed seed, so that tests never fail by chance. To explore more cases, set a
+ * different seed: `SEED=2 npx vitest run test/state-machine`.
  */
 import fc from "fast-check";
 

@@ -1,4 +1,4 @@
-/** What a replica's tables say, read from its database. */
+/** Reads a replica's records directly from its database. */
 
 import { storedTables } from "../../src/replica/storage/record-kinds.ts";
 import { readSegment, textIn } from "../../src/replica/storage/record-pages.ts";
@@ -9,7 +9,7 @@ interface Row {
 
 type Read = (query: string) => readonly unknown[];
 
-/** Gives the body of an owner as a whole, where it stands in parts. */
+/** Returns a function that resolves a record's full body, reassembling it if it was split across rows. */
 function longBodies(read: Read, generation: number): (owner: string, text: unknown) => string {
   const bodies = new Map<string, string>();
   for (const row of read(`SELECT owner, body FROM long_${generation} ORDER BY owner, part`) as readonly Row[])
@@ -17,7 +17,7 @@ function longBodies(read: Read, generation: number): (owner: string, text: unkno
   return (owner, text) => (text === "" ? (bodies.get(owner) ?? "") : String(text));
 }
 
-/** The records that have rows of their own, in the order of their tables and rows. */
+/** Returns the records that are stored as individual rows, ordered by table and row key. */
 export function storedRecords(
   read: Read,
   generation: number,
@@ -49,8 +49,8 @@ export function storedRecords(
 }
 
 /**
- * The records of a replica at its checkpoint, independent of the rows that contain them, and their order of arrival.
- * `read` runs a query on its database.
+ * Returns a replica's records as of its checkpoint, regardless of how they are laid out in rows, along with
+ * the tasks' arrival order. `read` runs a query on the replica's database.
  */
 export function recordsOf(read: Read): ReadonlyMap<string, string> {
   const rows = (query: string) => read(query) as readonly Row[];
@@ -77,7 +77,7 @@ export function recordsOf(read: Read): ReadonlyMap<string, string> {
   return records.set("arrivals", JSON.stringify(order));
 }
 
-/** Ids of records that the two do not have alike. */
+/** Returns the IDs of records that differ or exist on only one side. */
 export function differences(
   one: ReadonlyMap<string, string>,
   other: ReadonlyMap<string, string>,

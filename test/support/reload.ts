@@ -1,4 +1,7 @@
-/** Runs before each file of the project `unit-reloaded`, so that a file leaves nothing to the next one in its process. */
+/**
+ * The setup file for the `unit-reloaded` project. It resets modules and mocks, so that no state leaks between
+ * test files in the same process.
+ */
 import { afterAll, vi } from "vitest";
 
 const real = { setTimeout, clearTimeout, setInterval, clearInterval, Date, performance };

@@ -5,7 +5,7 @@ import { type BuiltWorker, ENTRY, type Hosts } from "./hosts.ts";
 import { pause } from "./load/clients.ts";
 import { type Findings, type LoadOptions, startLoad } from "./load/load.ts";
 
-/** Longer than a client waits between two attempts. */
+/** The delay between upgrades. It is longer than a client's retry delay. */
 const BETWEEN_MS = 700;
 
 export interface Upgraded extends Findings {

@@ -1,4 +1,7 @@
-/** A real S3 server on loopback: SeaweedFS, with one bucket that needs signed requests. `WEED` names its program. */
+/**
+ * Runs SeaweedFS as a real S3 server on loopback, with one bucket that requires signed requests. Set `WEED`
+ * to override the path of its binary.
+ */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -19,9 +22,9 @@ export function hasS3(): boolean {
 
 export interface S3Server {
   readonly variables: Readonly<Record<"S3_URL" | "S3_ACCESS_KEY_ID" | "S3_SECRET_ACCESS_KEY", string>>;
-  /** With this variable, the bucket refuses writes. */
+  /** An override for `variables` that selects a read-only access key. */
   readonly reader: Readonly<Record<"S3_ACCESS_KEY_ID", string>>;
-  /** A signed request; `path` follows the address of the bucket. */
+  /** Sends a signed request. `path` is relative to the bucket's URL. */
   fetch(path: string, init?: RequestInit): Promise<Response>;
   /** Creates another bucket, and returns its variables. */
   addBucket(name: string): Promise<S3Server["variables"]>;
@@ -52,7 +55,7 @@ export async function startS3(): Promise<S3Server> {
       `-${part}.port.grpc=${port + 2 * nth + 1}`,
     ]),
   ];
-  // A bucket gets one volume, and not seven.
+  // Allocate one volume per bucket instead of the default seven.
   const env = { ...process.env, WEED_MASTER_VOLUME_GROWTH_COPY_1: "1" };
   const child = endsWithUs(
     spawn(WEED, ["-logtostderr", "server", ...flags], { cwd: directory, env, stdio: "ignore" }),
@@ -75,7 +78,8 @@ export async function startS3(): Promise<S3Server> {
       const put = async (path: string, body = "") =>
         (await client.fetch(S3_URL + path, { method: "PUT", body })).ok;
       await eventually("S3 has a bucket", () => put(""), 90_000);
-      // The first write starts the creation of volumes, during which others wait for some 13 s or fail.
+      // Warm up the bucket. The first write creates its volumes, and meanwhile other writes fail or block for
+      // about 13 s.
       for (const key of ["/first", "/second", "/third"]) await eventually("S3 stores", () => put(key, "."));
       return { ...server.variables, S3_URL };
     },

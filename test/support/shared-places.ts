@@ -1,7 +1,7 @@
-/** Ids of tasks that share rows. */
+/** Finds task IDs whose row keys collide. */
 import { rowKey } from "../../src/replica/storage/row-keys.ts";
 
-/** So many groups of three that have one place each, all made in the same millisecond. */
+/** Returns `groups` triples of IDs that each share a row key. All the IDs have the same timestamp. */
 export function idsThatShare(groups: number): readonly (readonly [string, string, string])[] {
   const byPlace = new Map<string, string[]>();
   const found: (readonly [string, string, string])[] = [];

@@ -2,7 +2,10 @@
 import { readFileSync } from "node:fs";
 import type { Reporter, TestModule, Vitest } from "vitest/node";
 
-/** Vitest keeps no reason for a test that was skipped by its declaration, so the file's conditions are shown. */
+/**
+ * Extracts a file's `skipIf` and `runIf` conditions, because Vitest records no reason for tests that they
+ * skip.
+ */
 function conditionsIn(file: string): string {
   const conditions = readFileSync(file, "utf8").match(/\b(?:skipIf|runIf)\(.*?\)(?=\(|\.each)/g);
   return conditions === null ? "no reason was given" : [...new Set(conditions)].join(", ");

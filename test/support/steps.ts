@@ -1,10 +1,10 @@
 /**
- * Where a replica may be struck down: between any two statements that it gives its storage, and around every commit. It
- * stands between a Durable Object and its storage, in tests alone: nothing that is deployed knows of it.
+ * Crash injection for tests. It wraps a Durable Object's storage so that a replica can be crashed between any
+ * two SQL statements, or before or after a commit. Production code doesn't depend on it.
  *
- * A step is named by what is about to be done (`INSERT records`, `commit INSERT records`) or has just been done
- * (`committed INSERT records`). A statement that is repeated at once, row by row, is one step; so are statements of several
- * tables of records.
+ * Each crash point, or "step", is named after what is about to happen (`INSERT records`,
+ * `commit INSERT records`) or has just happened (`committed INSERT records`). Consecutive statements of the
+ * same kind count as one step, even across different record tables.
  */
 import { isStored } from "../../src/replica/storage/record-kinds.ts";
 
@@ -21,7 +21,7 @@ interface SteppedStorage {
 
 const STATEMENT =
   /^(?:(SELECT|INSERT|DELETE|DROP|CREATE)\b.*?\b(?:FROM|INTO|TABLE(?: IF NOT EXISTS)?)|(UPDATE)) (\w+?)(?:_\d+)?\b/;
-/** Looked at in every event. */
+/** The replica runs this query for every event, so it doesn't count as a step. */
 const TOUCH = "SELECT 1 FROM state LIMIT 1";
 
 function nameOf(query: string, bindings: readonly unknown[]): string {
@@ -34,10 +34,13 @@ function nameOf(query: string, bindings: readonly unknown[]): string {
     : `${verb} ${table}`;
 }
 
-/** Steps of checkpoints, of cutting the log, and of snapshots; others write the log and the vote. */
+/**
+ * Matches the steps of checkpoints, log compaction and snapshots. The remaining steps write the log and the
+ * vote.
+ */
 export const MATTERS = /records|sharing|live|arrivals|state checkpoint|log_start|DELETE log/;
 
-/** `step` is told of every step before it is taken, and throws where the instance ends. */
+/** Wraps `storage` so that it calls `step` before each step. To simulate a crash, `step` throws. */
 export function stepping<Storage extends SteppedStorage>(
   storage: Storage,
   step: (name: string) => void,
@@ -80,20 +83,23 @@ export function stepping<Storage extends SteppedStorage>(
   return stepped as Storage;
 }
 
-/** What is to become of a replica on workerd. */
+/** Specifies when and how to crash a replica on workerd. */
 export interface Order {
-  /** The how-manieth step that matters. */
+  /** The step to crash at, starting from 1 and counting only steps that match `MATTERS`. */
   readonly at: number;
   readonly how: "abort" | "hold";
 }
 
-/** Strikes at the `at`-th step that matters, once. A step that comes again, chunk after chunk, counts so many times. */
+/**
+ * Triggers one crash, at matching step number `at`. A step that recurs, such as once per chunk, is counted up
+ * to `times` times.
+ */
 export class Strike {
   readonly at: number;
   readonly #matters: (step: string) => boolean;
   readonly #times: number;
   readonly #seen = new Map<string, number>();
-  /** Steps that counted, as they were passed. */
+  /** The steps counted so far, in order. */
   readonly passed: string[] = [];
   done = false;
 
@@ -103,7 +109,7 @@ export class Strike {
     this.#times = times;
   }
 
-  /** Whether this is the one. */
+  /** Records a step, and returns true if the replica should crash now. */
   hits(step: string): boolean {
     if (this.done || !this.#matters(step)) return false;
     const seen = (this.#seen.get(step) ?? 0) + 1;

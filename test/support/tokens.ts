@@ -1,7 +1,11 @@
 /** Entries of `TROIKA_TOKENS` for tests. They spell out the stored format, which must never change. */
 import { createHash } from "node:crypto";
 
-/** @param token the secret; by default the name */
+/**
+ * Builds one `TROIKA_TOKENS` entry.
+ *
+ * @param token The secret. Defaults to the name.
+ */
 export function entryOf(name: string, role: string, circuits?: readonly string[], token = name) {
   const text = role === "backup" || circuits !== undefined ? `restricted ${token}` : token;
   return {

@@ -1,8 +1,8 @@
-/** A group on plain workerd, founded and ready, for one measurement. */
+/** Starts a cluster on plain workerd for a benchmark, and measures loads against it. */
 import { drive, type Http, httpTo, type Load, type Measured, type Send } from "./generator.ts";
 import { startWorkerd, type Workerd } from "./workerd.ts";
 
-/** Larger than any load here keeps waiting. */
+/** High enough that no benchmark reaches the backlog limit. */
 const MAX_BACKLOG = "10000000";
 
 export async function startTroika(
@@ -15,7 +15,7 @@ export async function startTroika(
   return workerd;
 }
 
-/** A write could commit now. */
+/** Waits until the cluster can commit writes. */
 export async function untilReady(url: string): Promise<void> {
   for (;;) {
     const response = await fetch(`${url}/readyz`).catch(() => undefined);
@@ -25,7 +25,7 @@ export async function untilReady(url: string): Promise<void> {
   }
 }
 
-/** One load over connections that are opened for it alone. */
+/** Measures one workload, and then closes its connections. */
 export async function measure(http: Http, workload: (http: Http) => Send, load: Load): Promise<Measured> {
   try {
     return await drive(workload(http), load);

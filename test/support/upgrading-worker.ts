@@ -1,7 +1,9 @@
 /**
- * Today's router, with replicas that run older code until they are upgraded one by one: as during a deployment. Built for
- * tests alone. `POST /upgrade/<replica>` has the next instance of one run the next version's code, and `DELETE` the oldest code again.
- * `GET` returns whether such an instance has started.
+ * A test-only Worker that simulates a rolling deployment. It runs the current router, with replicas that run
+ * older code until they are upgraded one by one.
+ *
+ * `POST /upgrade/<replica>` makes the replica's next instance run the next version, and `DELETE` reverts it
+ * to the oldest. `GET` returns whether that instance has started.
  */
 import { DurableObject } from "cloudflare:workers";
 import worker, { Replica as Current } from "../../src/worker.ts";
@@ -10,11 +12,17 @@ interface Env {
   readonly REPLICA: DurableObjectNamespace<Current>;
 }
 
-/** How often each replica has been upgraded. All replicas share one isolate here. */
+/**
+ * How many times each replica has been upgraded. Module state works because all replicas share one isolate
+ * here.
+ */
 const upgrades = new Map<string, number>();
 const awaitingRestart = new Set<string>();
 
-/** The class of all replicas: an instance runs one of these releases, oldest first, or today's code. */
+/**
+ * Returns a replica class whose instances run one of `releases` (oldest first) or, after the last upgrade,
+ * the current code.
+ */
 export function upgradable(...releases: readonly (typeof Current)[]): typeof DurableObject<Env> {
   return class extends DurableObject<Env> {
     constructor(context: DurableObjectState, env: Env) {

@@ -1,6 +1,6 @@
 /**
- * The cluster on plain workerd: the bundled Worker and a small configuration, none of the development proxies between.
- * One process that can be killed and started again on the same storage. Loopback only.
+ * Runs a cluster on plain workerd, without any development proxies. It is a single process that listens only
+ * on loopback, and can be killed and restarted with the same storage.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,7 +13,7 @@ import { bundleWorker } from "./bundle.ts";
 import { directoryEndsWithUs, endsWithUs, OWN_SESSION } from "./children.ts";
 import { freePort } from "./ports.ts";
 
-/** The native program, not the script that wraps it: killing it must kill what runs. */
+/** The native binary. We bypass its wrapper script, so that killing the child kills workerd itself. */
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
 
 export interface Workerd {
@@ -22,19 +22,21 @@ export interface Workerd {
   readonly directory: string;
   /** Every line that the Worker logged. */
   readonly logs: string[];
-  /** `kill -9` of the process; resolves when it is gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   kill(): Promise<void>;
   start(): Promise<void>;
-  /** The next start runs this Worker. */
+  /** Replaces the Worker, effective at the next start. */
   install(entry?: URL): Promise<void>;
-  /** Ends the process and removes its storage. */
+  /** Kills the process and deletes its storage. */
   close(): Promise<void>;
 }
 
 /**
- * @param serving further arguments of `workerd serve`
- * @param entry another one than the deployed Worker's
- * @param v8Flags such as `--max-heap-size=128`, the memory that the platform gives an isolate, in MB
+ * Starts workerd and waits until it is listening.
+ *
+ * @param serving Extra arguments for `workerd serve`.
+ * @param entry An entry point to use instead of the production Worker.
+ * @param v8Flags V8 flags, such as `--max-heap-size=128` to match Cloudflare's 128 MB limit per isolate.
  */
 export async function startWorkerd(
   variables: Readonly<Record<string, string>> = {},
@@ -50,7 +52,7 @@ export async function startWorkerd(
     const { code, wasm } = await bundleWorker(entry);
     await writeFile(join(directory, "worker.js"), code);
     for (const [name, contents] of Object.entries(wasm)) await writeFile(join(directory, name), contents);
-    // As wrangler.toml deploys it, but for the faults.
+    // Use the same settings as wrangler.toml, except that fault injection is on.
     const settings = {
       ...{ CLUSTER_ID: "bench", REPLICAS: "3", REQUEST_LOG: "failed", FAULTS: "on" },
       ...variables,

@@ -4,6 +4,6 @@ import { trapdoor } from "../proofs/trapdoor.ts";
 
 export { default, Replica } from "../../src/worker.ts";
 
-// Made now: in a request, they would hold up the replicas on this thread.
+// Generate the keys at startup. Doing so during a request would block the replicas that share this thread.
 const [short, long] = [trapdoor(2).key, trapdoor(5).key];
 unsafeReplaceWrapKeys((signals) => (signals === 2 ? short : long));

@@ -10,7 +10,7 @@ export const diskStore: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/files/disk.test.ts",
-      "an object is synced before it gets its name, and its directories before it is confirmed",
+      "an object is synced before it is renamed into place, and its directories before it is acknowledged",
     ),
   },
   {
@@ -21,7 +21,7 @@ export const diskStore: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/files/disk.test.ts",
-      "an object is synced before it gets its name, and its directories before it is confirmed",
+      "an object is synced before it is renamed into place, and its directories before it is acknowledged",
     ),
   },
   {
@@ -32,7 +32,7 @@ export const diskStore: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/files/disk.test.ts",
-      "other users of the machine can use neither the folder nor the port",
+      "other users on the machine can't access the store's directory or port",
     ),
   },
   {
@@ -43,7 +43,7 @@ export const diskStore: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/files/disk-room.system.test.ts",
-      "uploads leave room for results and the log, and the cluster says when they stop",
+      "uploads leave disk space for results and the log, and the cluster reports when it is rejecting them",
     ),
   },
   {
@@ -54,7 +54,7 @@ export const diskStore: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/files/growth.test.ts",
-      "the disk takes uploads only while its host is the only member, whatever host.json says",
+      "the disk store accepts uploads only while its host is the sole member, regardless of host.json",
     ),
   },
   {
@@ -65,7 +65,7 @@ export const diskStore: readonly Mutation[] = [
     after: "const late = undefined;",
     killer: test(
       "test/files/growth.test.ts",
-      "a part that is restored while the leader contacts the new host keeps that host out",
+      "adding a host fails if a part is restored while the leader is contacting it",
     ),
   },
   {
@@ -76,7 +76,7 @@ export const diskStore: readonly Mutation[] = [
     after: "committed",
     killer: test(
       "test/files/growth.test.ts",
-      "a host is not alone while an addition or a removal is uncommitted",
+      "a host doesn't count as the sole member while a membership change is uncommitted",
     ),
   },
   {
@@ -87,7 +87,7 @@ export const diskStore: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/files/growth.test.ts",
-      "a host is refused while the disk has files, or a circuit needs it for results",
+      "adding a host fails while the disk store contains files or a circuit needs it for results",
     ),
   },
   {
@@ -98,7 +98,7 @@ export const diskStore: readonly Mutation[] = [
     after: "return await bucket.put(",
     killer: test(
       "test/files/move-files.system.test.ts",
-      "the disk keeps its files until the bucket returns them unchanged",
+      "files stay on disk until they have been read back from the bucket unchanged",
     ),
   },
   {
@@ -120,7 +120,7 @@ export const diskStore: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/files/store-identity.test.ts",
-      "a bucket is refused while it would hide files on the disk",
+      "a host won't start with a bucket while its disk store still contains files",
     ),
   },
   {
@@ -131,7 +131,7 @@ export const diskStore: readonly Mutation[] = [
     after: "// An upload",
     killer: test(
       "test/files/growth.test.ts",
-      "a part that is restored while the leader contacts the new host keeps that host out",
+      "adding a host fails if a part is restored while the leader is contacting it",
     ),
   },
   {
@@ -142,7 +142,7 @@ export const diskStore: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/files/growth.test.ts",
-      "a new leader without a store forgets only the files that the first host has swept",
+      "a new leader without a store drops only the records of files that the first host already swept",
     ),
   },
   {
@@ -164,7 +164,7 @@ export const diskStore: readonly Mutation[] = [
     after: "return work();",
     killer: test(
       "test/files/growth.test.ts",
-      "no part is restored between the leader's last listing and the addition",
+      "a part can't be restored between the leader's final listing of the store and adding the host",
     ),
   },
   {
@@ -175,7 +175,7 @@ export const diskStore: readonly Mutation[] = [
     after: "? this.#propose(proposal)",
     killer: test(
       "test/files/growth.test.ts",
-      "after an addition, the leader refuses a circuit with result files that a router has admitted",
+      "once a host is added, the leader rejects a circuit with result files even if a router accepted it",
     ),
   },
   {
@@ -197,7 +197,7 @@ export const diskStore: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/files/store-identity.test.ts",
-      "a store whose disk is absent, or that another disk hides, does not count as empty",
+      "a store that is unmounted or hidden by another mount isn't mistaken for an empty one",
     ),
   },
 ];

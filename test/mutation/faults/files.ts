@@ -29,7 +29,7 @@ export const files: readonly Mutation[] = [
     after: "return returned;",
     killer: test(
       "test/files/pools.test.ts",
-      "a function that does not read a task's files neither completes it nor calls its input invalid",
+      "a prover function that ignores a task's files can neither complete it nor report its input as invalid",
     ),
   },
 ];

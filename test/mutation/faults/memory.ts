@@ -40,7 +40,7 @@ export const memory: readonly Mutation[] = [
     after: "files: fetched",
     killer: test(
       "test/files/pools.test.ts",
-      "a wrong witness fails without snarkjs where that would exceed MEMORY_GB",
+      "an invalid witness fails without being rechecked by snarkjs if that would exceed MEMORY_GB",
     ),
   },
   {

@@ -1,34 +1,39 @@
 /**
- * Clients that do what the contract tells them to: repeat under the same key or id until there is a definite answer,
- * resume streams where they were, give effect to operations once. Each runs until it is told to stop, and then finishes
- * what it has begun.
+ * Well-behaved clients for load tests. They retry with the same idempotency key or ID until they get a
+ * definite response, resume streams where they left off, and apply each operation exactly once. When told to
+ * stop, each client first finishes its current work.
  */
 import { type Client, ClientError, createClient } from "../../../src/client/index.ts";
 import { noop } from "../../../src/proofs/noop/circuit.ts";
 import type { HandlerLedger, Ledger, StreamLedger } from "./ledger.ts";
 
-/** Longer than any failure lasts. */
+/** How long clients keep retrying. It is longer than any injected failure. */
 export const TIMEOUT_MS = 60_000;
 const RETRY_PAUSE_MS = 10;
 const SLOTS = 4;
 const BATCH_PAUSES = 10;
-/** Tasks without a proof beyond which no further batch comes: provers on a busy machine are slow. */
+/**
+ * Batches pause while more than this many tasks await a proof, because provers are slow on a busy machine.
+ */
 const BACKLOG = 200;
-/** A replica without a leader says so only after the contract's 5 s: a reader does not wait for that. */
+/**
+ * The read timeout. A replica without a leader takes 5 s to return an error, and readers shouldn't wait that
+ * long.
+ */
 export const READ_MS = 1_000;
 
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** A name for what is at this address: the router, or a replica. */
+/** Returns the replica name in `url`, or "router" if there is none. */
 export function nameOf(url: string): string {
   return /\/replicas\/([^/]+)$/.exec(url)?.[1] ?? "router";
 }
 
 export interface Work {
   readonly ledger: Ledger;
-  /** Where clients write: at the first, or else at the next. */
+  /** The routers that clients write to, in failover order. */
   readonly routers: readonly string[];
-  /** The router's, and each replica's own. */
+  /** The router's URL, followed by each replica's URL. */
   readonly urls: readonly string[];
   readonly pause_ms: number;
   readonly stopping: () => boolean;
@@ -38,7 +43,7 @@ function clientAt(...urls: readonly string[]): Client {
   return createClient({ urls, retry_for_ms: TIMEOUT_MS });
 }
 
-/** All addresses, starting with the nth, so that a repeated request goes to the next replica if one is down. */
+/** Rotates `urls` to start at the nth, so that a retry goes to the next replica if that one is down. */
 function from(nth: number, urls: readonly string[]): readonly string[] {
   return urls.map((_, index) => urls[(nth + index) % urls.length] ?? "");
 }
@@ -47,7 +52,10 @@ function clientsFrom(urls: readonly string[]): readonly Client[] {
   return urls.map((_, nth) => clientAt(...from(nth, urls)));
 }
 
-/** Appends one event after the other, each repeated under its key until it is acknowledged; some again after that. */
+/**
+ * Appends events one at a time, retrying each until it is acknowledged. Resends every tenth to check
+ * idempotency.
+ */
 export async function writeEvents(
   { ledger, routers, urls, pause_ms, stopping }: Work,
   name: string,
@@ -91,7 +99,10 @@ async function append(ledger: Ledger, urls: readonly string[], key: string) {
   return undefined;
 }
 
-/** Undefined where there is none: the process is down, or the connection was cut. */
+/**
+ * Fetches a JSON response. Returns undefined if none arrives, for example because the process is down or the
+ * connection dropped.
+ */
 export async function answerOf(
   url: string,
   init: RequestInit,
@@ -105,7 +116,10 @@ export async function answerOf(
   }
 }
 
-/** Every response must include the last event that was acknowledged before the request. */
+/**
+ * Reads from each URL in turn, and checks that the response includes the last event acknowledged before the
+ * read.
+ */
 export async function readBack({ ledger, urls, stopping }: Work, offset: number): Promise<void> {
   for (let count = offset; !stopping(); count++) {
     const last = ledger.events.at(-1);
@@ -123,7 +137,7 @@ export async function readBack({ ledger, urls, stopping }: Work, offset: number)
   }
 }
 
-/** Puts one operation after the other, each until it is COMMITTED; some again after that. */
+/** Writes operations one at a time, waiting for each to commit. Resends every tenth to check idempotency. */
 export async function putOperations(
   { ledger, routers, urls, pause_ms, stopping }: Work,
   name: string,
@@ -152,7 +166,7 @@ export async function putOperations(
   }
 }
 
-/** Submits one task after the other, some twice under their key. */
+/** Submits tasks one at a time. Resends every fifth to check idempotency. */
 export async function submitTasks(
   { ledger, routers, urls, pause_ms, stopping }: Work,
   name: string,
@@ -180,7 +194,7 @@ export async function submitTasks(
   }
 }
 
-/** Submits one batch after the other under its key, some twice. They come less often than single submissions. */
+/** Submits batches, at a lower rate than single tasks. Resends every fifth to check idempotency. */
 export async function submitBatches(
   { ledger, routers, urls, pause_ms, stopping }: Work,
   name: string,
@@ -217,7 +231,10 @@ export async function submitBatches(
   }
 }
 
-/** Pulls, proves (nothing) and completes until it is told to stop. What it lost the lease of is another's by then. */
+/**
+ * Runs a worker that pulls and completes noop tasks until it is stopped. Losing a lease isn't an error,
+ * because the task is then reassigned.
+ */
 export async function proveTasks({ ledger, routers, stopping }: Work, worker_id: string): Promise<void> {
   const { workers } = clientAt(...routers);
   const boot_id = crypto.randomUUID();
@@ -264,7 +281,7 @@ export async function proveTasks({ ledger, routers, stopping }: Work, worker_id:
   await Promise.all([beat(), proving()]);
 }
 
-/** A worker that is not known any more registers again, and goes on with its next call. */
+/** Runs `call`. If the cluster no longer knows the worker, registers it again and returns undefined. */
 async function orRegister<Answer>(
   register: () => Promise<unknown>,
   call: () => Promise<Answer>,
@@ -304,7 +321,8 @@ export async function followEvents(
 }
 
 /**
- * Gives effect to operations at one address; crashes before some effects and after others, and goes on where it was.
+ * Applies the committed operations from one URL. It simulates crashes both before and after applying an
+ * operation, and resumes from its saved position.
  */
 export async function handleOperations(
   { ledger }: Work,

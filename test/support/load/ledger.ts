@@ -1,22 +1,28 @@
-/** What clients under load were told, and what they saw: kept by themselves, to be held against the cluster afterwards. */
+/**
+ * The load clients' own record of the responses that they received, which is checked against the cluster
+ * afterward.
+ */
 
 export interface AcknowledgedEvent {
   readonly key: string;
   readonly seq: number;
   readonly log_index: number;
-  /** When the request that got the answer was sent, by `performance.now()`. */
+  /** When the successful request was sent, according to `performance.now()`. */
   readonly sent_at: number;
   readonly at: number;
 }
 
-/** What one reader of a stream has got, over all its connections. */
+/** The events that one stream reader has received, across all its reconnects. */
 export interface StreamLedger {
   readonly where: string;
   readonly texts: string[];
   resumed: number;
 }
 
-/** What one handler gave effect to, with the place that it goes on from after a crash: both change together. */
+/**
+ * The operations that one handler has applied, and the position that it resumes from after a crash. The two
+ * are updated atomically.
+ */
 export interface HandlerLedger {
   readonly where: string;
   readonly effects: { readonly operation_id: string; readonly log_index: number }[];
@@ -26,25 +32,25 @@ export interface HandlerLedger {
 
 export class Ledger {
   readonly events: AcknowledgedEvent[] = [];
-  /** Log index by id. */
+  /** Maps each committed operation's ID to its log index. */
   readonly operations = new Map<string, number>();
-  /** Task id by idempotency key. */
+  /** Maps each submission's idempotency key to its task ID. */
   readonly tasks = new Map<string, string>();
-  /** Leases that were told that their proof was accepted, by task. */
+  /** Maps each task ID to the leases whose proofs were accepted. */
   readonly accepted = new Map<string, Set<string>>();
   readonly streams: StreamLedger[] = [];
   readonly handlers: HandlerLedger[] = [];
-  /** Repeats of what was acknowledged already. */
+  /** How many acknowledged requests were resent to check idempotency. */
   repeats = 0;
   readsChecked = 0;
-  /** Operations on registers whose history could be explained. */
+  /** How many register operations passed the linearizability check. */
   raced = 0;
-  /** Answers that asked for another try, by status. */
+  /** The number of retryable failures for each status. */
   readonly again = new Map<string, number>();
-  /** Promises that were not kept, in words. */
+  /** A description of each violated guarantee. */
   readonly broken: string[] = [];
 
-  /** A promise is broken unless `kept`. */
+  /** Records a violation if `kept` is false. */
   expect(kept: boolean, sentence: () => string): void {
     if (!kept) this.broken.push(sentence());
   }

@@ -1,8 +1,12 @@
 /**
- * A mixed load of all kinds of client requests during failures. Afterwards it checks whether clients got what the
- * contract promises: every keyed event once and in the same order everywhere, streams complete across every cut, every
- * operation once at each handler, every submission one task, every task one result, no read older than an acknowledged
- * write, and what several clients did to one thing explained by some order.
+ * Runs a mixed workload during failures, and then checks the API's guarantees:
+ *
+ * - Each event appears exactly once, in the same order on every replica.
+ * - Streams miss nothing across reconnects.
+ * - Each handler applies every operation exactly once.
+ * - Each submission creates one task, and each task has one result.
+ * - No read misses an acknowledged write.
+ * - Concurrent operations on the same object are linearizable.
  */
 import { createClient } from "../../../src/client/index.ts";
 import {
@@ -22,33 +26,33 @@ import {
 import { type AcknowledgedEvent, Ledger } from "./ledger.ts";
 import { raceForRegisters } from "./registers.ts";
 
-/** Tasks looked at together. */
+/** How many tasks to check concurrently. */
 const AT_ONCE = 20;
 const BATCH_ITEMS = 5;
 
 export interface LoadOptions {
   readonly url: string;
-  /** Routers where clients write when the one at `url` does not answer. */
+  /** Fallback routers for writes, in case the one at `url` doesn't respond. */
   readonly others?: readonly string[];
   readonly replicas: readonly string[];
-  /** The address of the router beside a replica, if there is more than one router. */
+  /** Returns the URL of the router on a replica's host. Omit it if there is only one router. */
   readonly routerOf?: (replica: string) => string;
-  /** Told apart from other loads on the same cluster. */
+  /** A prefix that keeps this load's keys distinct from those of other loads on the same cluster. */
   readonly name: string;
   readonly writers: number;
   readonly readers: number;
-  /** Between the writes of each. */
+  /** How long each client waits between writes. */
   readonly pause_ms: number;
-  /** Tasks of a batch; 5 where absent. */
+  /** The number of tasks per batch. Defaults to 5. */
   readonly batch_items?: number;
 }
 
-/** So far. */
+/** Running totals for a load that is in progress. */
 export interface Progress {
   readonly events: number;
   readonly operations: number;
   readonly tasks: number;
-  /** Leases whose proof was accepted. */
+  /** The number of tasks with an accepted proof. */
   readonly completions: number;
   readonly reads: number;
   readonly raced: number;
@@ -59,23 +63,23 @@ export interface Findings {
   readonly events: number;
   readonly operations: number;
   readonly tasks: number;
-  /** Repeats of what had been acknowledged, that gave the first answer. */
+  /** How many acknowledged requests were resent to check idempotency. */
   readonly repeats: number;
   readonly reads: number;
-  /** Operations on registers, put into an order that explains them. */
+  /** How many register operations passed the linearizability check. */
   readonly raced: number;
   readonly resumed: number;
   readonly handler_crashes: number;
   readonly again: Readonly<Record<string, number>>;
-  /** Promises that were not kept, in words. */
+  /** A description of each violated guarantee. */
   readonly broken: readonly string[];
 }
 
 export interface Load {
-  /** Events acknowledged so far, as they came in. */
+  /** The events acknowledged so far, in order of acknowledgment. */
   readonly acknowledged: readonly AcknowledgedEvent[];
   progress(): Progress;
-  /** Called when every replica is running again: waits for all clients to finish and checks all results. */
+  /** Stops the clients and checks the results. Call it once every replica is running again. */
   stop(): Promise<Findings>;
 }
 
@@ -156,7 +160,7 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
   };
 }
 
-/** Holds what clients were told against what the cluster shows now. */
+/** Compares the responses that the clients recorded with the cluster's final state. */
 class Checks {
   readonly #ledger: Ledger;
   readonly #url: string;
@@ -244,7 +248,7 @@ class Checks {
     }
   }
 
-  /** What is answered there, asked for until it is. */
+  /** Fetches `address` and returns the body, retrying until it succeeds or times out. */
   async #shown(address: string): Promise<string> {
     for (const deadline = Date.now() + TIMEOUT_MS; ; await pause(100)) {
       try {

@@ -1,18 +1,20 @@
 /**
- * Clients that race for the same thing through every address, and whether some order of what they did, one at a time,
- * explains what each was told: the search that also judges the simulation. Two things of the contract are registers:
- * the labels of a worker, which every registration overwrites, and the id of an operation, which the first PUT takes.
+ * Checks linearizability. Clients race to read and write one object through every URL, and the simulation's
+ * checker then searches for a sequential order that explains their responses. Two parts of the API act as
+ * registers: a worker's labels, which each registration overwrites, and an operation ID, which the first PUT
+ * claims.
  *
- * Nothing is repeated here: one request is one operation. An answer of 503 or 429 says that nothing happened, so that
- * operation must never be seen; one without an answer, or with "outcome unknown", may be seen from then on, or never.
+ * There are no retries, so each request is one operation. A 503 or 429 means that the write had no effect and
+ * must never be observed. A write with no response or an unknown outcome may take effect at any later time,
+ * or never.
  */
 import { type Operation, unexplained } from "../../raft/simulation/linearizability.ts";
 import { answerOf, nameOf, pause, READ_MS, type Work } from "./clients.ts";
 
 const RACERS = 4;
-/** All of a history together stay below what the search takes. */
+/** The number of operations per client, chosen to keep a history within the checker's size limit. */
 const TURNS = 10;
-/** After a stop, clients send at most this many further operations. */
+/** Once the load is stopping, a race ends as soon as its history has this many operations. */
 const ENOUGH = 8;
 
 type Changed = "took-place" | "did-not" | "nothing-happened" | "unknown";
@@ -20,9 +22,9 @@ type Changed = "took-place" | "did-not" | "nothing-happened" | "unknown";
 interface Register {
   readonly type: "write" | "compare-and-set";
   change(url: string, key: string, value: number): Promise<Changed>;
-  /** 0 where nothing was written, undefined where there is no answer. */
+  /** Returns the current value, 0 if nothing has been written, or undefined if the read fails. */
   read(url: string, key: string): Promise<number | undefined>;
-  /** When no client uses this register any more. */
+  /** Deletes the register after the race. */
   forget?(url: string, key: string): Promise<void>;
 }
 
@@ -80,7 +82,7 @@ const firstPut: Register = {
   },
 };
 
-/** One race after the other, each for a new register. */
+/** Runs races until the load stops, each on a new register. */
 export async function raceForRegisters(work: Work, name: string): Promise<void> {
   let count = 0;
   do {
