@@ -16,8 +16,8 @@ import { type Artifact, fetchFile, hashOf } from "./fetch-file.ts";
 import { hardLink } from "./links.ts";
 
 /**
- * Verified files get this modification time, so that we can detect any later write. It also makes a part
- * stale.
+ * Verified files get this modification time, so that we can detect any later write. Setting it on a partial
+ * download marks that download as abandoned.
  */
 const EPOCH = new Date(0);
 
@@ -106,7 +106,9 @@ export class CircuitFileCache {
     return true;
   }
 
-  /** Doesn't wait for a failing server, because the callers of `take` retry. */
+  /**
+   * Downloads a circuit file. Gives up quickly if the server is failing, because the callers of `take` retry.
+   */
   async #download(artifact: Artifact, path: string): Promise<void> {
     const { claims, maxBytes, rules, store, signal } = this.#context;
     async function claimSpace(bytes: number): Promise<void> {

@@ -1,4 +1,4 @@
-/** Sends one GET request for an artefact. It follows redirects, and checks each address. */
+/** Sends a GET request for an artifact. Follows redirects, and checks that every destination is allowed. */
 import type { IncomingMessage } from "node:http";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -10,22 +10,28 @@ import { ArtifactProblem } from "./problem.ts";
 import { tunnelTo } from "./proxy.ts";
 
 const REDIRECTS_MAX = 5;
-/** Without a byte for so long, a connection counts as cut. */
+/** A connection is considered dead after this long without data. */
 const IDLE_MS = 20_000;
-/** Another pool may have better credentials. S3 answers 400 to an expired session token. */
+/**
+ * Statuses that mean our credentials were rejected, so another pool may still succeed. S3 returns 400 for an
+ * expired session token.
+ */
 const CREDENTIALS_REFUSED: readonly number[] = [400, 401, 403, 407];
 const REFUSAL_LENGTH_MAX = 2_000;
-/** Codes of Node that waiting does not cure: an unknown name, or a certificate that this machine does not accept. */
+/**
+ * Node error codes that retrying won't fix: an unknown host name, or a certificate that this machine doesn't
+ * trust.
+ */
 const LASTING = /ENOTFOUND|CERT|UNABLE_TO_VERIFY/;
 
 export interface Download {
-  /** Throws an {@link ArtifactProblem} when the connection breaks. */
+  /** The response body. Iterating over it throws an {@link ArtifactProblem} if the connection breaks. */
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** The offset at which `chunks` begin. It is 0 if the server does not resume. */
+  /** The file offset at which `chunks` starts. It is 0 if the server doesn't support resuming. */
   readonly start: number;
-  /** The length of the whole file, if the server states it. */
+  /** The file's total size, if the server reports it. */
   readonly length?: number | undefined;
-  /** How the server has compressed the file, although it was asked not to. */
+  /** The Content-Encoding, if the server compressed the file even though we asked it not to. */
   readonly encoding?: string | undefined;
 }
 
@@ -34,7 +40,7 @@ export interface DownloadOptions {
   readonly signal: AbortSignal;
 }
 
-/** @throws {ArtifactProblem} */
+/** Starts downloading the URL `registered` at byte offset `from`. Rejects with `ArtifactProblem`. */
 export async function download(
   registered: string,
   from: number,
@@ -55,7 +61,7 @@ export async function download(
       return { ...body, start: from };
     if (CREDENTIALS_REFUSED.includes(status)) throw await refused(url, route, response);
     response.destroy();
-    // The server's file is shorter than the part on disk, so it is another file, and the download starts again.
+    // The server's file is shorter than our partial download, so it must be a different file. Start over.
     if (status === 416 && from > 0) return download(registered, 0, { rules, signal });
     if (status < 300 || status >= 400 || !URL.canParse(location, url.href)) throw unexpected(url, response);
     url = new URL(location, url);
@@ -95,7 +101,10 @@ async function get(url: URL, from: number, route: Route, signal: AbortSignal): P
   });
 }
 
-/** Returns no key for a presigned URL, because S3 refuses a request with two signatures. */
+/**
+ * Returns the S3 credentials to sign with. A presigned URL gets none, because S3 rejects a request with two
+ * signatures.
+ */
 function keyFor({ search }: URL, { s3 }: Route): Route["s3"] {
   return /[?&](?:X-Amz-)?Signature=/i.test(search) ? undefined : s3;
 }
@@ -132,7 +141,10 @@ export function cut(url: string, cause: unknown): ArtifactProblem {
   });
 }
 
-/** Only the code is taken from S3's answer, because the rest can quote the key's id and the session token. */
+/**
+ * Builds the error for rejected credentials. It includes only S3's error code, because the rest of the
+ * response can contain the access key ID and the session token.
+ */
 async function refused(url: URL, route: Route, response: IncomingMessage): Promise<ArtifactProblem> {
   let body = "";
   try {
@@ -141,7 +153,7 @@ async function refused(url: URL, route: Route, response: IncomingMessage): Promi
       if (body.length >= REFUSAL_LENGTH_MAX) break;
     }
   } catch {
-    // The status says enough.
+    // The status code is enough if we can't read the body.
   }
   const [, code] = /<Code>(\w{1,64})<\/Code>/.exec(body) ?? [];
   const answered = `the server returned ${response.statusCode}${code === undefined ? "" : ` (${code})`}`;

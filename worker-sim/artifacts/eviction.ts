@@ -1,6 +1,6 @@
 /**
- * Makes room for downloads, on the disk and below the cache's limit. Derived files go first, and then the least recently used.
- * A file in use is never deleted.
+ * Evicts cached files so that a download fits both on the disk and within the cache's size limit. Derived
+ * files are evicted first, followed by the least recently used. A file that is in use is never deleted.
  */
 import type { Stats } from "node:fs";
 import { chmod, lstat, mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
@@ -8,15 +8,21 @@ import { join } from "node:path";
 import { hasExited } from "../../process/proc.ts";
 import { ArtifactProblem } from "./problem.ts";
 
-/** How often a pool shows that it still uses its files and downloads. */
+/** How often a pool touches its directory and its partial downloads, to show that they are still in use. */
 export const TOUCH_MS = 10_000;
-/** The limit is long enough for a process that was stopped for a moment. */
+/**
+ * Anything that hasn't been touched for this long is considered abandoned. This allows for a process that was
+ * briefly suspended.
+ */
 const STALE_MS = 90_000;
 
-/** The names of files that a pool has computed from a circuit's file begin with this. */
+/** The file name prefix for data that a pool has computed from a circuit file. */
 export const DERIVED_PREFIX = "derived-";
 
-/** A derived file leaves this much of the disk free, for proofs whose output the pool cannot predict. */
+/**
+ * A derived file is saved only if this much disk space remains free, because we can't always predict how much
+ * a proof will write.
+ */
 const MARGIN_BYTES = 1e9;
 
 export interface Entry extends Stats {
@@ -32,11 +38,11 @@ export function statOf(path: string): Promise<Stats | undefined> {
   return stat(path).catch(unlessMissing);
 }
 
-/** Makes a directory that only this user can look into, also if it was there before. */
+/** Creates a directory that only this user can access, or restricts its permissions if it already exists. */
 export async function privateDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   await chmod(path, 0o700).catch((error: NodeJS.ErrnoException) => {
-    // A mounted volume can belong to another user, or have no modes.
+    // A mounted volume may belong to another user, or may not support permissions.
     if (error.code !== "EPERM" && error.code !== "ENOTSUP") throw error;
   });
 }
@@ -53,12 +59,12 @@ export async function entries(directory: string, names?: RegExp): Promise<Entry[
   return found;
 }
 
-/** Whether the pool that owns this file or directory has stopped touching it, and so has ended. */
+/** Whether the pool that owns this file or directory has stopped touching it, and has presumably exited. */
 export function isStale({ mtimeMs }: Pick<Entry, "mtimeMs">): boolean {
   return Date.now() - mtimeMs > STALE_MS;
 }
 
-/** Removes the directories of pools that ended without a chance to tidy up. */
+/** Removes the directories of pools that exited without cleaning up. */
 export async function removeStale(directory: string): Promise<void> {
   for (const holder of await entries(join(directory, "held"))) {
     if (hasExited(holder.name) ?? isStale(holder))
@@ -66,14 +72,14 @@ export async function removeStale(directory: string): Promise<void> {
   }
 }
 
-/** Returns how many bytes may still be written to the disk of this directory. */
+/** Returns the free space on the disk that contains `directory`. */
 export async function freeBytes(directory: string): Promise<number> {
   const disk = await statfs(directory).catch(() => undefined);
   // Some network and FUSE file systems report no size at all.
   return disk === undefined || disk.blocks === 0 ? Infinity : disk.bavail * disk.bsize;
 }
 
-/** The size of the disk of this directory. */
+/** Returns the total size of the disk that contains `directory`. */
 export async function diskBytes(directory: string): Promise<number> {
   const { blocks, bsize } = await statfs(directory);
   return blocks * bsize;
@@ -83,7 +89,10 @@ export function isFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(Object(error).code);
 }
 
-/** The room that the files in a directory take, while a program may change them. A file with several names counts once. */
+/**
+ * Returns a directory's disk usage, counting hard-linked files once. It is safe to call while a program is
+ * changing the files.
+ */
 export async function bytesIn(directory: string): Promise<number> {
   const sizes = new Map<bigint, number>();
   const left = [directory];
@@ -105,17 +114,17 @@ export interface Need {
   readonly bytes: number;
   /** The bytes that other downloads have yet to write. */
   readonly promised: number;
-  /** The limit for the files of circuits. An input has none. */
+  /** The cache's size limit. It is infinite for inputs, because it applies only to circuit files. */
   readonly bytes_max: number;
 }
 
 type Files = readonly { readonly sha256: string; readonly bytes: number }[];
 
-/** The state of the cache at one moment. */
+/** A snapshot of the cache's contents and available space. */
 export interface Room {
-  /** The bytes of these files that are not stored. */
+  /** Returns how many bytes of these files aren't cached yet. */
   absent(files: Files): number;
-  /** The bytes that must be released before all these files fit. It is 0 or less if they fit now. */
+  /** Returns how many bytes must be freed before all of these files fit, or at most 0 if they already do. */
   lacking(files: Files): number;
 }
 
@@ -124,7 +133,10 @@ const sum = (all: readonly Entry[]): number => all.reduce((total, entry) => tota
 /** A file with more than one link is in use by a pool. */
 const isUnused = ({ nlink }: Entry): boolean => nlink === 1;
 
-/** A directory that cannot be read counts as empty. The first download then reports it. */
+/**
+ * Takes a snapshot of the cache. An unreadable directory is treated as empty, and the first download reports
+ * the error.
+ */
 export async function roomIn(directory: string, bytes_max: number): Promise<Room> {
   const files = await entries(join(directory, "files")).catch(() => []);
   const parts = await entries(join(directory, "parts")).catch(() => []);
@@ -142,7 +154,10 @@ export async function roomIn(directory: string, bytes_max: number): Promise<Room
   return { absent: missingFrom(files), lacking: (wanted) => unheld(wanted) - Math.max(0, available) };
 }
 
-/** Whether a file fits below the cache's limit, and on the disk with a margin, without deleting another. */
+/**
+ * Whether a file fits within the cache's limit and leaves `MARGIN_BYTES` of the disk free, without evicting
+ * anything.
+ */
 export async function fitsAsIs(
   directory: string,
   { bytes, promised, bytes_max }: Omit<Need, "url">,
@@ -156,7 +171,7 @@ export async function fitsAsIs(
   );
 }
 
-/** Deletes unused files until the download fits. If it cannot fit, nothing is deleted, and the problem is returned. */
+/** Evicts unused files until the download fits. If it can't fit, evicts nothing and returns the error. */
 export async function makeRoom(
   directory: string,
   { url, bytes, promised, bytes_max }: Need,

@@ -1,4 +1,6 @@
-/** Downloads one file to its end: resumes after cuts and errors of the server, and checks size and hash. */
+/**
+ * Downloads one file, resuming after dropped connections and server errors, and verifies its size and hash.
+ */
 
 import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
@@ -14,34 +16,37 @@ import { downloadStored, type Store } from "./stored.ts";
 
 export interface Artifact {
   readonly url: string;
-  /** The file is in the cluster's store, and `url` only names it in messages. */
+  /** Set if the file is in the cluster's store. In that case, `url` is only a label for messages. */
   readonly file_id?: string | undefined;
   readonly sha256: string;
   readonly bytes: number;
-  /** The extension of the path that a prover gets. */
+  /** The file extension to use in the path that is passed to the prover. */
   readonly extension?: string | undefined;
 }
 
 export interface FetchOptions extends DownloadOptions {
   readonly store?: Store | undefined;
-  /** Throws unless there is room for so many more bytes. */
+  /** Reserves disk space for this many more bytes, or throws if there isn't enough. */
   readonly makeRoom: (bytes: number) => Promise<void>;
-  /** How long to go on without a new byte. There are at least three tries. */
+  /** How long to keep retrying without progress. We always try at least three times. */
   readonly retry_for_ms: number;
-  /** Called with the reason before each repetition, and without one when bytes come again. What it throws ends the download. */
+  /**
+   * Called with a reason when the download stalls, and without arguments when data arrives. It can throw to
+   * abort the download.
+   */
   readonly onStall?: ((reason?: string, by?: "server" | "room") => void) | undefined;
 }
 
 const READ_BYTES = 1 << 20;
-/** The room on the disk is checked again after so many bytes. */
+/** How many bytes to download between checks of the free disk space. */
 const ROOM_EVERY_BYTES = 32 << 20;
 const TRIES_MIN = 3;
 const PAUSES = { first_ms: 150, max_ms: 10_000 };
 const ASKED_PAUSE_MS_MAX = 60_000;
 
 /**
- * Completes the file at `path`, which must exist. A file with the wrong content is removed.
- * @throws {ArtifactProblem}
+ * Downloads the rest of the file at `path`, which must already exist. Deletes it if the server has the wrong
+ * file. Rejects with `ArtifactProblem`.
  */
 export async function fetchFile(artifact: Artifact, path: string, options: FetchOptions): Promise<void> {
   const { signal, retry_for_ms } = options;
@@ -61,7 +66,7 @@ export async function fetchFile(artifact: Artifact, path: string, options: Fetch
       if (error.fault === "task") await rm(path, { force: true });
       if (error.fault !== "transient") throw error;
       const { size } = await stat(path);
-      // After wrong bytes, the download begins anew, with all its tries.
+      // After a hash mismatch, the download starts from scratch with a fresh retry budget.
       const is_anew = wrong_hashes.length > damaged;
       best =
         size > best.size || is_anew ? { size, at: Date.now(), tries: 0 } : { ...best, tries: best.tries + 1 };
@@ -80,8 +85,9 @@ export async function hashOf(path: string, signal: AbortSignal): Promise<Hash> {
 }
 
 /**
- * Appends to the file until the connection ends.
- * @param wrong_hashes those of the earlier downloads of the whole file. This adds to them
+ * Sends one request, appends the response to the file, and verifies the result.
+ *
+ * @param wrong_hashes The mismatched hashes of earlier downloads of this file. A new mismatch is appended.
  */
 async function receive(
   { url, file_id, sha256, bytes }: Artifact,
@@ -121,7 +127,8 @@ async function receive(
     }
     const hash = (whole ?? (await hashOf(path, options.signal))).digest("hex");
     if (hash === sha256) return;
-    // Damage on the way does not hit the same bits twice.
+    // Corruption in transit would produce a different hash each time. The same wrong hash twice means that
+    // the server has a different file, so retrying is pointless.
     if (wrong_hashes.includes(hash)) throw differs(`its SHA-256 is not ${sha256}`);
     await file.truncate(0);
     const fault = wrong_hashes.push(hash) < TRIES_MIN ? "transient" : "machine";

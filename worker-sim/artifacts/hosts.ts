@@ -1,7 +1,9 @@
 /**
- * From which hosts a pool downloads. Others choose the URLs: those who register circuits, and clients with large inputs.
- * They must not reach into the network of the pool: private addresses are refused unless the pool's operator allows the
- * host by name.
+ * Decides which hosts a pool may download from.
+ *
+ * The URLs come from users who register circuits or submit large inputs. To keep them from reaching the
+ * pool's internal network (SSRF), we reject private addresses unless the pool's operator has explicitly
+ * allowed the host.
  */
 import { lookup } from "node:dns";
 import { BlockList, isIP, type LookupFunction } from "node:net";
@@ -13,23 +15,29 @@ export interface S3Credentials {
   readonly access_key_id: string;
   readonly secret_access_key: string;
   readonly session_token?: string | undefined;
-  /** The region is needed if the name of the host does not show it. */
+  /** Required if the region can't be inferred from the host name. */
   readonly region?: string | undefined;
 }
 
 export interface HostRule {
-  /** These headers go to this host alone, for example the credentials of a private bucket. */
+  /** Headers that are sent only to this host, such as the credentials for a private bucket. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Requests to this host are signed with them. */
+  /** The credentials for signing requests to this host. */
   readonly s3?: S3Credentials | undefined;
 }
 
-/** Hosts that the operator allows, also with a private address: by name, with the port where the URL has one. */
+/**
+ * The hosts that the operator allows even if they have a private address. Each key is a host name, including
+ * the port if the URL has one.
+ */
 export type AllowedHosts = Readonly<Record<string, HostRule>>;
 
 export interface DownloadRules {
   readonly hosts: AllowedHosts;
-  /** Whether a URL may name this machine. Only for a coordinator that has no users elsewhere, as in development. */
+  /**
+   * Whether URLs may point to this machine. This is safe only if the cluster has no remote users, as in
+   * development.
+   */
   readonly loopback: boolean;
   readonly proxy?: ProxySettings | undefined;
 }
@@ -48,7 +56,8 @@ for (const [network, prefix] of [
   ["224.0.0.0", 3],
 ] as const) {
   reserved.addSubnet(network, prefix, "ipv4");
-  // NAT64 leads to the IPv4 address in the last 32 bits (RFC 6052). Under the local prefix below, their place is unknown.
+  // NAT64 embeds an IPv4 address in the last 32 bits (RFC 6052), so block that form too. In the local-use
+  // prefix 64:ff9b:1::/48, the position varies, so we block the entire prefix below.
   reserved.addSubnet(`64:ff9b::${network}`, 96 + prefix, "ipv6");
 }
 for (const [network, prefix] of [
@@ -75,12 +84,14 @@ export interface Route extends HostRule {
 }
 
 /**
- * @param registered the URL as it was registered; `url` differs from it after a redirect.
- * @throws {ArtifactProblem} when the pool must not ask this URL.
+ * Checks that the pool may download from `url`, and returns how to connect to it.
+ *
+ * @param registered The original URL, before any redirects.
+ * @throws {ArtifactProblem} If the URL isn't allowed.
  */
 export function routeTo(url: URL, registered: URL, { hosts, loopback, proxy }: DownloadRules): Route {
   const rule = Object.hasOwn(hosts, url.host) ? hosts[url.host] : undefined;
-  // A public URL that redirects to this machine is an attack.
+  // Check the original URL too, so that a public server can't redirect us to this machine.
   const local = isLoopback(url.hostname) && isLoopback(registered.hostname);
   if (url.protocol !== "https:" && !(url.protocol === "http:" && local)) {
     throw new ArtifactProblem(url.href, "downloads require HTTPS. Use an https:// URL.");
@@ -114,7 +125,10 @@ export function allowsLoopback(clusterUrls: readonly string[], token: unknown): 
   return token === undefined && clusterUrls.every((url) => isLoopback(new URL(url).hostname));
 }
 
-/** Checks the addresses that the connection uses: a name that is resolved twice can have two answers. */
+/**
+ * Returns a DNS lookup function that rejects private addresses. The check must be part of the connection's
+ * own lookup, because a separate one could return different addresses (DNS rebinding).
+ */
 function publicLookup(url: URL): LookupFunction {
   return (hostname, options, callback) => {
     lookup(hostname, { ...options, all: true }, (error, addresses) => {

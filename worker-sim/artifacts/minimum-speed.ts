@@ -1,4 +1,4 @@
-/** Notices a download that brings bytes, but too few to end in useful time. */
+/** Detects a download that is making progress, but too slowly to finish in a reasonable time. */
 import { statSync } from "node:fs";
 import type { Artifact, FetchOptions } from "./fetch-file.ts";
 import { ArtifactProblem } from "./problem.ts";
@@ -9,8 +9,9 @@ const BYTES_PER_S_MIN = 10_000;
 export type Fetching = Omit<FetchOptions, "makeRoom">;
 
 /**
- * Runs `fetch`, which writes the file at `path`. A download below the least speed is reported as stalled, and fails after
- * `retry_for_ms` like one whose server does not answer. Its connection stays open meanwhile, because not every server can resume.
+ * Runs `fetch`, and monitors how fast the file at `path` grows. A download below the minimum speed is
+ * reported as stalled, and fails after `retry_for_ms` as if its server were unresponsive. We keep the
+ * connection open until then, because not every server supports resuming.
  */
 export async function withMinimumSpeed(
   { url, bytes }: Artifact,

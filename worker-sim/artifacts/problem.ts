@@ -9,14 +9,17 @@ export interface ProblemOptions {
   readonly cause?: unknown;
 }
 
-/** Why an artefact is not there. The message names the URL, what happened and what to do. */
+/** A failure to obtain an artifact. The message includes the URL, what happened and how to fix it. */
 export class ArtifactProblem extends Error {
   override readonly name = "ArtifactProblem";
-  /** `task`: no pool can get the file. `machine`: another one may. `transient`: the same request may succeed soon. */
+  /**
+   * `task` if no pool can get the file, `machine` if another pool might, or `transient` if a retry may
+   * succeed.
+   */
   readonly fault: FailureCause;
-  /** Whether the server refuses the URL, or has another file. */
+  /** Whether the server rejected the URL or returned a different file. */
   readonly gone: boolean;
-  /** Whether this machine's disk lacks room, or cannot be written. */
+  /** Whether this machine's disk is full or isn't writable. */
   readonly of_disk: boolean;
   readonly retry_after_ms: number | undefined;
 
@@ -30,8 +33,9 @@ export class ArtifactProblem extends Error {
 }
 
 /**
- * The message of a problem with a task's file, as every token may read it. The path of a URL can be a secret, and with a hash one
- * can test guesses of the content. The name replaces the whole key of an object, because a key with the name in it does not exist.
+ * Redacts an error message about a task's file, so that it is safe to show to any token. The URL's path may
+ * be secret, and the hash would let a reader confirm guesses about the contents. An object key is replaced
+ * entirely with `name`, because replacing only part of it would show a key that doesn't exist.
  */
 export function withName(
   message: string,
@@ -44,7 +48,7 @@ export function withName(
     .replace(/[\w/-]+/g, (word) => (word.includes(file_id ?? sha256) ? name : word));
 }
 
-/** A presigned URL has its signature in the query, and a log must not show it. */
+/** Strips the query and credentials from a URL, so that a presigned URL's signature is never logged. */
 function withoutSecrets(text: string): string {
   if (!URL.canParse(text)) return text;
   const { origin, pathname } = new URL(text);

@@ -1,4 +1,4 @@
-/** Downloads through the proxy that `HTTPS_PROXY` names. */
+/** Tunnels downloads through the proxy in `HTTPS_PROXY`. */
 import * as http from "node:http";
 import * as https from "node:https";
 import { BlockList, isIP, type LookupFunction, type Socket } from "node:net";
@@ -15,12 +15,12 @@ export interface ProxySettings {
   readonly except: readonly string[];
 }
 
-/** @throws {UsageProblem} */
+/** Parses `HTTPS_PROXY` and `NO_PROXY`. Throws `UsageProblem` if the proxy's URL is invalid. */
 export function readProxy(env: NodeJS.ProcessEnv): ProxySettings | undefined {
   const given = env.https_proxy || env.HTTPS_PROXY;
   if (!given) return undefined;
   const text = given.includes("://") ? given : `http://${given}`;
-  // The value is not shown, because it can have a password.
+  // Don't print the value, because it may contain a password.
   if (!URL.canParse(text)) throw new UsageProblem("HTTPS_PROXY must be a URL, such as http://proxy:3128.");
   const except = (env.no_proxy || env.NO_PROXY || "").toLowerCase().match(/[^\s,]+/g) ?? [];
   // Other schemes are ignored, because other programs on the machine may use a SOCKS proxy.
@@ -38,7 +38,10 @@ export function proxyFor(url: URL, proxy: ProxySettings | undefined): URL | unde
     : undefined;
 }
 
-/** An entry of `NO_PROXY` is `*`, a network, or a host with its subdomains and perhaps a port. */
+/**
+ * Whether `url` matches an entry of `NO_PROXY`. An entry is `*`, a CIDR range, or a host with an optional
+ * port. A host also matches its subdomains.
+ */
 function matches(url: URL, entry: string): boolean {
   const host = bareHost(url);
   const [, network = "", bits] = /^(.+)\/(\d+)$/.exec(entry) ?? [];
@@ -57,13 +60,16 @@ function matches(url: URL, entry: string): boolean {
 
 export interface TunnelOptions {
   readonly proxy: URL;
-  /** If given, the proxy gets the address that this function has checked, because the name could resolve differently there. */
+  /**
+   * If set, we resolve the host with this function and send the checked IP address to the proxy, which might
+   * otherwise resolve the name differently.
+   */
   readonly lookup?: LookupFunction | undefined;
   readonly signal: AbortSignal;
   readonly timeout: number;
 }
 
-/** A TLS connection to the host of `url`. */
+/** Opens a TLS connection to the host of `url` through the proxy, using CONNECT. */
 export async function tunnelTo(url: URL, { proxy, lookup, signal, timeout }: TunnelOptions): Promise<Socket> {
   const host = bareHost(url);
   const address = lookup === undefined ? host : await addressOf(host, lookup);
@@ -105,7 +111,7 @@ function serverName(url: URL): string {
 
 function addressOf(host: string, lookup: LookupFunction): Promise<string> {
   return new Promise((resolve, reject) => {
-    // IPv4 comes first, because many proxies have no IPv6.
+    // Prefer IPv4, because many proxies don't support IPv6.
     lookup(host, { verbatim: false }, (error, address) => (error ? reject(error) : resolve(String(address))));
   });
 }

@@ -1,11 +1,14 @@
-/** Downloads from the cluster's own store, through the pool's client: its token goes to no address that a task or circuit names. */
+/**
+ * Downloads files from the cluster's store. This uses the pool's API client, so the pool's token is never
+ * sent to a URL from a task or circuit.
+ */
 import { ClientError, type FileCalls } from "../../src/client/index.ts";
 import type { Download } from "./download.ts";
 import { ArtifactProblem } from "./problem.ts";
 
 export type Store = Pick<FileCalls, "read"> & Partial<Pick<FileCalls, "result">>;
 
-/** The cluster's own message names an object of the bucket, which the user has never seen. */
+/** Replaces the cluster's error message, which refers to a bucket object that the user has never seen. */
 const LOST = "the cluster's store has lost this file. Restore it from a backup, or upload it again.";
 
 export function downloadStored(
@@ -23,7 +26,8 @@ export function downloadStored(
       if (!(cause instanceof ClientError)) throw cause;
       const { code, message, retry_after_ms } = cause;
       if (code === "file-lost") throw new ArtifactProblem(what, LOST, { fault: "task", cause });
-      // Even a refusal can pass: the lease may have lapsed until the next heartbeat, or the token is being replaced.
+      // Even a rejection can be temporary: the lease may have lapsed until the next heartbeat, or the token
+      // may be in the middle of a rotation.
       throw new ArtifactProblem(what, `${message}.`, { fault: "transient", retry_after_ms, cause });
     }
   }

@@ -1,40 +1,45 @@
 /**
- * Shares a pool's disk between its attempts. Each proof gets as much room as recent proofs of its circuit have written. Downloads
- * leave that room free, and a proof that lacks it takes it from prefetched tasks.
+ * Divides a pool's disk space among its attempts.
+ *
+ * For each proof, we reserve as much space as recent proofs of the same circuit have used. Downloads leave
+ * that space free. If a proof still doesn't have enough, we evict prefetched tasks to delete their inputs.
  */
 import { sep } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { bytesIn, freeBytes, makeRoom } from "./eviction.ts";
 
 const RECENT_PROOFS = 10;
-/** A proof can remove files before it ends, so its directory is measured while it runs, at growing intervals. */
+/**
+ * The intervals at which we measure a running proof's directory. Measuring only at the end would miss
+ * temporary files.
+ */
 const MEASURE_MS = { first: 50, max: 2_000, growth: 1.1 };
 const WAIT_MS = 50;
-/** With less room than this after a failure, the disk is taken to be its cause. */
+/** If less than this is free after a failure, we assume that a full disk caused it. */
 const FULL_BYTES = 1e6;
 const FULL_DISK = /no space left|quota exceeded|ENOSPC/i;
 
-/** Whether a prover has complained of a full disk, and the disk of its directory is full indeed. */
+/** Whether a prover reported a full disk, and the disk that contains `directory` really is full. */
 export async function isFullAfter(stderr: string, directory: string): Promise<boolean> {
   return FULL_DISK.test(stderr) && (await freeBytes(directory)) < FULL_BYTES;
 }
 
-/** The task that works in a directory. */
+/** The task that is using a workspace. */
 export interface Occupant {
   readonly circuit: string;
-  /** It goes before tasks that came earlier. */
+  /** Whether the task takes precedence over tasks that arrived earlier. */
   readonly is_urgent: boolean;
-  /** Gives the task back. Its files go with it. */
+  /** Returns the task to the cluster, which also causes its local files to be deleted. */
   giveUp(): void;
 }
 
-/** The directory of one attempt, and its result until that is delivered. */
+/** Tracks the disk usage of one attempt: first its directory, and then its result until that is delivered. */
 export interface Workspace {
   readonly directory: string;
-  /** `ended`: the proof has freed its slot, but whether it has failed is not known yet. */
+  /** `ended` means that the proof has released its slot, but we don't know yet whether it succeeded. */
   state: "fetching" | "proving" | "ended" | "leaving" | "delivering";
   input_bytes: number;
-  /** What the directory holds beyond the inputs, and the most that it has held. */
+  /** The directory's current size in bytes, excluding inputs. `peak` is the highest value so far. */
   written: number;
   peak: number;
   has_begun?: true;
@@ -43,17 +48,17 @@ export interface Workspace {
 
 export class Workspaces {
   readonly #directory: string;
-  /** Oldest first. */
+  /** All open workspaces, oldest first. */
   readonly #all = new Set<Workspace>();
-  /** What the recent proofs of each circuit have written. */
+  /** The peak disk usage of each circuit's recent proofs, in bytes. */
   readonly #recent = new Map<string, readonly number[]>();
 
-  /** @param directory of the cache */
+  /** @param directory The cache's root directory. */
   constructor(directory: string) {
     this.#directory = directory;
   }
 
-  /** Runs an attempt, and records what its proof writes. */
+  /** Runs an attempt, and records how much disk space its proof used. */
   async run<Result>(directory: string, attempt: () => Promise<Result>): Promise<Result> {
     const own: Workspace = { directory, state: "fetching", input_bytes: 0, written: 0, peak: 0 };
     this.#all.add(own);
@@ -70,7 +75,10 @@ export class Workspaces {
     }
   }
 
-  /** The directory is gone. If it has left a result, the occupant calls {@link close} after the delivery. */
+  /**
+   * Records that an attempt's directory has been removed. If the attempt produced a result, the workspace
+   * remains open until the occupant has delivered it and calls {@link close}.
+   */
   removed(directory: string, has_result: boolean): void {
     const own = this.of(directory);
     if (own?.occupant !== undefined && has_result) own.state = "delivering";
@@ -94,14 +102,20 @@ export class Workspaces {
     return own !== undefined && this.#ordered[0] === own;
   }
 
-  /** The attempts whose end a download may await: all but those that would wait for this one. */
+  /**
+   * Returns the attempts that a download can wait for without deadlocking: those that are earlier in line or
+   * are no longer fetching.
+   */
   ahead(own: Workspace | undefined): readonly Workspace[] {
     const all = this.#ordered;
     const place = own === undefined ? -1 : all.indexOf(own);
     return all.filter((other, nth) => nth < place || other.state !== "fetching");
   }
 
-  /** Gives up the last prefetched task with inputs, unless files are being removed already. Returns whether room is about to be free. */
+  /**
+   * Evicts the last prefetched task that has inputs, unless another workspace is already being removed.
+   * Returns whether space is about to be freed.
+   */
   evict(own: Workspace | undefined): boolean {
     const others = this.#ordered.filter((other) => other !== own);
     if (others.some(({ state }) => state === "leaving")) return true;
@@ -112,7 +126,10 @@ export class Workspaces {
     return true;
   }
 
-  /** The bytes that must stay free for the running proofs among these, and for the next one. */
+  /**
+   * Returns how many bytes must remain free for the running proofs among `workspaces`, plus the next one to
+   * start.
+   */
   reserved(workspaces: readonly Workspace[]): number {
     let [running, next] = [0, 0];
     for (const one of workspaces) {
@@ -122,7 +139,10 @@ export class Workspaces {
     return running + next;
   }
 
-  /** Resolves when the proof has its room, or nothing else of this pool takes any. */
+  /**
+   * Waits until there is enough disk space for the proof, or until this pool has nothing more to free. Then
+   * marks it as running.
+   */
   async begin(own: Workspace, signal: AbortSignal, onWait: () => void): Promise<void> {
     const others = (state: Workspace["state"]) =>
       [...this.#all].filter((other) => other !== own && other.state === state);
@@ -132,7 +152,7 @@ export class Workspaces {
       const fits = await this.#makeRoom(bytes, free, others("fetching"));
       signal.throwIfAborted();
       if (needed() > bytes) continue;
-      // What a failure means for the next proof is known in a moment.
+      // If a proof has just finished, wait for its outcome first, because a failure may raise our estimate.
       if (others("ended").length === 0) {
         if (fits) break;
         if (others("proving").length === 0 && !this.evict(own) && others("delivering").length === 0) break;
@@ -158,8 +178,9 @@ export class Workspaces {
   }
 
   /**
-   * A proof that has filled the disk needs an unknown amount, so the next ones get all that it could have had. That is measured after the
-   * failure, so that what another program has written meanwhile does not count as the proof's need.
+   * Raises a circuit's estimate if its proof failed because the disk was full. We don't know how much it
+   * needed, so later proofs reserve all the space that it could have used. We measure that after the failure,
+   * to exclude anything that other programs wrote in the meantime.
    */
   async #recordFailure(own: Workspace, error: unknown): Promise<void> {
     const free = await freeBytes(this.#directory);

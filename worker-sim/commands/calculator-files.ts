@@ -1,4 +1,4 @@
-/** What the files of a witness command tell about its calculator. */
+/** Inspects the files of a `witness` command to find its calculator's fingerprint and witness size. */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { type FileHandle, open, stat } from "node:fs/promises";
@@ -6,10 +6,13 @@ import { isAbsolute } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { CALCULATOR_DIGITS } from "../../src/api/constants.ts";
 
-/** The provers file bounds this map, because only its commands name the paths. */
+/** Caches file hashes by path. It needs no size limit, because all paths come from the provers file. */
 const hashes = new Map<string, { readonly version: string; readonly hash: Promise<string> }>();
 
-/** Returns the empty text for a path that is no file. A file is read again only after it has changed. */
+/**
+ * Returns a file's SHA-256, or an empty string if `path` isn't a file. The hash is cached until the file
+ * changes.
+ */
 async function hashOf(path: string): Promise<string> {
   const file = await stat(path, { bigint: true }).catch(() => undefined);
   if (!file?.isFile()) return "";
@@ -27,8 +30,9 @@ async function hashOf(path: string): Promise<string> {
 }
 
 /**
- * Identifies a calculator on any machine, by the words of its command and the content of the files that they name. The `.dat` file
- * alone would not do: two versions that differ in one comparison have the same one.
+ * Returns a fingerprint that identifies a calculator across machines. It covers the command's arguments and
+ * the contents of the files that they refer to. The `.dat` file alone isn't enough, because two versions of a
+ * circuit that differ in one comparison have identical `.dat` files.
  */
 export async function fingerprintOf(command: readonly string[]): Promise<string> {
   const parts = await Promise.all(
@@ -43,15 +47,20 @@ const MAP_ENTRIES_MIN = 256;
 const SIGNALS_MAX = 2n ** 32n;
 
 /**
- * A `.dat` file of circom has 64-bit words, and states no counts. The hash map comes first, and has a power of two of entries. Then follows
- * the signal of each witness value, rising from 0. The constants after it begin with a word that is too large for a signal.
+ * Infers the witness size from a circom `.dat` file, which consists of 64-bit words and stores no section
+ * lengths.
+ *
+ * The file starts with a hash map whose size is a power of two. Next is the list that we count: the signal
+ * index of each witness value, ascending from 0. It is followed by the constants, whose first word is too
+ * large to be a signal index.
  */
 async function witnessSizeIn(file: FileHandle): Promise<number | undefined> {
   const words = Math.floor((await file.stat()).size / 8);
   const wordAt = async (index: number) =>
     (await file.read(Buffer.alloc(8), 0, 8, 8 * index)).buffer.readBigUInt64LE();
   for (let start = MAP_ENTRY_WORDS * MAP_ENTRIES_MIN; start + 1 < words; start *= 2) {
-    // An entry without a hash is empty, so its second word is 0 too.
+    // The list starts with 0 and then a nonzero word. No map entry looks like that, because an entry with a
+    // zero hash is empty.
     if ((await wordAt(start)) !== 0n || (await wordAt(start + 1)) === 0n) continue;
     let [count, last] = [0, -1n];
     for await (const chunk of file.createReadStream({ start: 8 * start, autoClose: false })) {
@@ -66,7 +75,10 @@ async function witnessSizeIn(file: FileHandle): Promise<number | undefined> {
   return undefined;
 }
 
-/** The number of values in the witnesses of a calculator of `circom --c`. Undefined if the command names no such calculator. */
+/**
+ * Returns the witness size of a calculator built with `circom --c`, or undefined if the command doesn't refer
+ * to one.
+ */
 export async function witnessSizeOf(command: readonly string[]): Promise<number | undefined> {
   for (const program of command.filter(isAbsolute)) {
     const file = await open(`${program}.dat`).catch(() => undefined);

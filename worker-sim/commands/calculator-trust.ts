@@ -1,7 +1,10 @@
 /**
- * A calculator that was built from another version of its circuit rejects right inputs, and a rejection ends a task for good. So a
- * calculator's verdict is final at once only after one of its witnesses has led to an accepted proof in this process. Until then the
- * circuit's wasm decides. Without one, the verdict is final only if nothing speaks against it: see `doubtOf`.
+ * Decides whether to believe a witness calculator that rejects an input.
+ *
+ * A rejection fails the task permanently, but a calculator built from a different version of the circuit can
+ * reject valid inputs. So we trust a calculator only after one of its witnesses has led to an accepted proof
+ * in this process. Until then, we confirm rejections with the circuit's wasm. If the circuit has no wasm, a
+ * rejection is final unless `doubtOf` finds a reason to question it.
  */
 import { join } from "node:path";
 import type { Client } from "../../src/client/index.ts";
@@ -23,17 +26,20 @@ export interface Calculated {
 }
 
 export interface CalculatorTrust {
-  /** Like `calculateWitness`, but a doubtful verdict is confirmed first, or becomes a fault of this machine. */
+  /**
+   * Like `calculateWitness`, but an untrusted calculator's rejection is either confirmed or reported as this
+   * machine's fault.
+   */
   calculate(run: WitnessRun): Promise<Calculated>;
 }
 
-/** For `pool --try`, which shows what the calculator itself says. */
+/** Trusts every calculator. `pool --try` uses this to show the calculator's own verdict. */
 export const FULL_TRUST: CalculatorTrust = {
   calculate: async (run) => ({ path: await calculateWitness(run) }),
 };
 
 export function calculatorTrust(client: Client, worker_id: string, log: PoolLog): CalculatorTrust {
-  /** By circuit, the fingerprint of the calculator that has an accepted proof. */
+  /** For each circuit, the fingerprint of the calculator whose witness led to an accepted proof. */
   const trusted = new Map<string, string>();
   const warned = new Set<string>();
 
@@ -48,13 +54,17 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
       if (proven.length > 0)
         return "All accepted proofs of this circuit came from a different calculator. The task will wait for that one, or until this one has proved another task.";
     }
-    // Equal fingerprints do not spare this step, because equal scripts can call different calculators.
+    // Do this even if the fingerprint matches, because identical wrapper scripts can call different
+    // calculators.
     const task = { ...run.job, attempt: run.attempt ?? 1 };
     if (!(await opinionsOn(client, worker_id, task, run.launch.signal)).has_second_opinion) return undefined;
     return "This calculator hasn't produced an accepted proof since its pool started, so another worker will check its verdict.";
   }
 
-  /** Returns undefined if the wasm cannot decide, for example because the circuit is too large for it. */
+  /**
+   * Recalculates the witness with the circuit's wasm, and throws if that rejects the input too. Returns
+   * undefined if the wasm can't decide, for example because the circuit is too large for it.
+   */
   async function byWasm({ job, threads, launch }: WitnessRun): Promise<Calculated | undefined> {
     const path = join(launch.directory, WITNESS_FILE);
     try {
@@ -77,7 +87,10 @@ export function calculatorTrust(client: Client, worker_id: string, log: PoolLog)
     async calculate(run) {
       const { circuit } = run.job;
       const before = await fingerprintOf(run.command.witness);
-      /** Returns undefined if the files were replaced meanwhile, because either version may then have run. */
+      /**
+       * Returns the fingerprint of the calculator that ran. Returns undefined if its files were replaced in
+       * the meantime, because either version may have run.
+       */
       const whichHasRun = async () =>
         before === (await fingerprintOf(run.command.witness)) ? before : undefined;
       let has_run = false;

@@ -1,4 +1,4 @@
-/** What the end of a command means for its attempt, and what the pool keeps of the run. */
+/** Turns a command's outcome into an error for its attempt, and collects its peak memory usage and output. */
 
 import { type Measured, ProverError } from "../failures/prover-error.ts";
 import type { FailedOutputs } from "./failed-outputs.ts";
@@ -13,7 +13,11 @@ export function timeLimitText(max_runtime_ms: number, load_allowance_ms: number)
   return `${max_runtime_ms / 1_000} s (max_runtime_ms)${load}`;
 }
 
-/** A resident program's stderr can blame the machine for a failure of unknown cause. The message stays that of the answer. */
+/**
+ * Returns the error for a failed command, or undefined if it succeeded. If the task would be blamed, we also
+ * check a long-running program's stderr for signs of a machine fault. That can shift the blame, but never
+ * changes the message.
+ */
 export function failureOf(
   ended: CommandEnded,
   command: Command,
@@ -55,12 +59,14 @@ function statedFailureOf(
   });
 }
 
-/** The end of one of an attempt's commands. `field` names that command in the provers file. */
+/** The outcome of one of an attempt's commands. `field` is that command's key in the provers file. */
 export type StepEnded = CommandEnded & { readonly field: "witness" | "run" | "check" };
 
 /**
- * The memory that a proof takes can depend on its input, so it is withheld like the output.
- * @param failed_outputs keeps the output. Pass it only for an attempt that has failed
+ * Returns the peak memory usage of an attempt's commands, and optionally saves their output. If `is_secret`
+ * is set, memory usage is withheld like the output, because it can depend on the input.
+ *
+ * @param failed_outputs Where to save the output. Pass it only for a failed attempt.
  */
 export async function measurementsOf(
   ends: readonly StepEnded[],

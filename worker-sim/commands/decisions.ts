@@ -21,10 +21,14 @@ export interface Timings {
 }
 
 /**
- * Estimates the time to load the proving key of each circuit that is not loaded: the time of its first proof minus that of a later proof. Until
- * a later proof is timed, the whole first proof counts as loading. A circuit that was never proved gets the highest estimate. Returns undefined
- * if no proof has been timed.
- * @param recent the circuits that are loaded, followed by those of the waiting leases. The last `slots` distinct ones count as loaded
+ * Estimates how long it would take to load the proving key of each circuit that isn't loaded. Returns
+ * undefined if no proof has been timed yet.
+ *
+ * The estimate is the duration of the first proof minus that of a later one. Until we have timed a later one,
+ * the entire first proof counts as loading. A circuit that has never been proved gets the highest estimate.
+ *
+ * @param recent The loaded circuits, followed by the circuits of the queued leases. The last `slots` distinct
+ *   ones count as loaded.
  */
 export function changeCosts(
   timings: ReadonlyMap<string, Timings>,

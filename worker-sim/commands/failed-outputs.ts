@@ -1,6 +1,7 @@
 /**
- * Private files with the output of failed commands. They can quote inputs, so they lie in the folder for temporary files, apart
- * from the spool, and go after an hour or with the pool.
+ * Saves the output of failed commands for debugging. The output can contain inputs, so the files are private
+ * and live in the system's temporary directory instead of the spool. They are deleted after an hour, or when
+ * the pool exits.
  */
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -16,13 +17,15 @@ const FILES_MAX = 100;
 const SWEEP_EVERY_MS = 300_000;
 
 export interface FailedOutputs {
-  /** Whether output that can quote a sealed input is kept too. */
+  /** Whether to also save output that may contain a sealed input. */
   readonly keeps_sealed: boolean;
-  /** Returns the path, or undefined if the file cannot be written. */
+  /** Saves `text` to a new file and returns its path, or undefined if the write fails. */
   keep(text: string): Promise<string | undefined>;
 }
 
-/** Removes the folders of this user's pools that ended together with their machine or container. */
+/**
+ * Removes directories that this user's earlier pools left behind when their machine or container went down.
+ */
 async function sweep(root: string): Promise<void> {
   for (const name of (await readdir(root)).filter((name) => name.startsWith(PREFIX))) {
     const found = await lstat(join(root, name)).catch(() => undefined);
@@ -40,7 +43,10 @@ export function openFailedOutputs(keeps_sealed: boolean, root = tmpdir()): Faile
   const sweeping = setInterval(tidy, SWEEP_EVERY_MS).unref();
   tidy();
 
-  /** The system may clear old temporary folders while the pool runs. */
+  /**
+   * Returns this pool's directory, creating it if necessary. The system may clean up old temporary
+   * directories while the pool is running.
+   */
   function ownFolder(): string {
     if (folder !== undefined && existsSync(folder.path)) return folder.path;
     folder?.cancelRemoval();

@@ -1,6 +1,7 @@
 /**
- * Guesses what a line on the stdout of a resident program means, for entries without `strict`. Released programs rely on these guesses,
- * so they must not change. strict-response.ts has the rule for new programs.
+ * Uses heuristics to interpret a line of a long-running program's stdout, for entries without `strict`.
+ * Existing programs rely on these heuristics, so they must not change. New programs should follow the
+ * protocol in strict-response.ts.
  */
 import { constants } from "node:os";
 import { objectsIn } from "../subprocess/json-in-log.ts";
@@ -8,15 +9,15 @@ import { objectsIn } from "../subprocess/json-in-log.ts";
 export type Fields = Readonly<Record<string, unknown>>;
 
 export interface JobResponse {
-  /** The end that a command would have had. */
+  /** Set if the job failed. It describes the failure as if a one-shot command had exited. */
   readonly failure?: {
     readonly code: number | null;
     readonly signal: string | null;
     readonly stderr: string;
-    /** The program's own key, with which it says that it is another program than its circuit's. */
+    /** The program's actual key, which it reports if that differs from the circuit's `program_vkey`. */
     readonly program_vkey?: string;
   };
-  /** The line may be a log line, and then the real answer is yet to come. */
+  /** Whether this might only be a log line, with the real response still to come. */
   readonly may_be_log?: boolean;
   readonly undocumented?: boolean;
 }
@@ -29,11 +30,14 @@ const LIKE_ERROR = ["err", "errors", "exception"];
 /** Other languages' names for a child's exit code. */
 const LIKE_EXIT = ["exitcode", "exit_code", "returncode"];
 const EMPTY_ERRORS = ["null", "false", "0", '""', "[]"];
-/** Python prints its own notation, and a shell script may not escape the quotes in a message. */
+/**
+ * Detects an error in a line that isn't valid JSON. Python prints dicts with single quotes, and a shell
+ * script may not escape the quotes in a message.
+ */
 const ERROR_IN_TEXT =
   /["'](?:err|errors?|exception)["']\s*:\s*\[?["'][^"']|["'](?:ok|success)["']\s*:\s*false|["']status["']\s*:\s*["'](?:error|fail|failed|failure)["']/i;
 
-/** Returns undefined for a log line. */
+/** Parses a line as a response. Returns undefined if it is a log line. */
 export function responseIn(line: string): JobResponse | undefined {
   if (!line.startsWith("{")) return undefined;
   const [written] = objectsIn(line);
@@ -47,7 +51,8 @@ export function responseIn(line: string): JobResponse | undefined {
   const has = (names: readonly string[], fields = object): boolean => names.some((name) => name in fields);
   const failing = Object.keys(written).flatMap((key) => (fails(key, written[key]) ? key.toLowerCase() : []));
   const has_level = has(LEVELS, written);
-  // Loggers write these beside a level, for errors that the program survives.
+  // Structured loggers use these fields for non-fatal errors, so they don't indicate a failure if the line
+  // has a log level.
   const logged = has_level ? [...LIKE_ERROR, "status", ...("level" in written ? ["error"] : [])] : [];
   const ends = failing.some((name) => !logged.includes(name)) || has([...OF_RESULT, "exit"]);
   if (!ends && (has_level || ("msg" in written && !has(OF_OUTCOME)))) return undefined;
@@ -60,7 +65,7 @@ export function responseIn(line: string): JobResponse | undefined {
   const undocumented = Object.keys(object).length > 0 && !has([...OF_RESULT, ...OF_OUTCOME]);
   const like_exit = LIKE_EXIT.find((name) => Number(object[name]));
   if (!undocumented || like_exit === undefined) return { undocumented };
-  // A child may mean something else by 65, which would fail the task for good.
+  // Exit code 65 would fail the task permanently, but a child process may use it to mean something else.
   const exit = Number(object[like_exit]) === 65 ? 1 : object[like_exit];
   return { failure: failureOf({ ...object, exit }, like_exit), may_be_log: true };
 }
@@ -71,7 +76,8 @@ function fails(key: string, value: unknown): boolean {
   if (name === "ok" || name === "success") return /^(?:false|0|"false")$/i.test(json);
   if (name === "status") return /^"(?:error|fail|failed|failure)"$/i.test(json);
   if (name !== "error" && !LIKE_ERROR.includes(name)) return false;
-  // Go writes a value of its type `error` as {}. Under the documented name, that has always been an empty error.
+  // Go marshals an `error` value as {}, so that counts as a failure. The exceptions are `errors` and the
+  // documented `error` field, where {} has always meant no error.
   return json === "{}" ? key !== "error" && name !== "errors" : !EMPTY_ERRORS.includes(json);
 }
 
@@ -88,7 +94,7 @@ export function failureOf(object: Fields, field: string): NonNullable<JobRespons
       ? text
       : `The program responded with "${field}": ${text}${said}`;
   const code = Number(exit);
-  // Python reports a child that a signal has ended with the negative number of that signal.
+  // Python reports a child that was killed by signal N as exit code -N.
   const [signal] = Object.entries(constants.signals).find(([, number]) => number === -code) ?? [];
   if (signal !== undefined) return { code: null, signal, stderr };
   return { code: Number.isInteger(code) && code >= 1 && code <= 255 ? code : 1, signal: null, stderr };

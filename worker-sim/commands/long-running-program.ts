@@ -1,6 +1,6 @@
 /**
- * A resident program keeps running with its keys loaded, and proves one task after the other. For each task it gets a line on stdin,
- * and writes one to stdout when it is done.
+ * Manages a long-running program, which keeps its keys loaded and proves tasks one at a time. We send each
+ * job as a line on stdin, and the program responds with a line on stdout when it is done.
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
@@ -22,39 +22,48 @@ import {
 import type { StrictResponses } from "./strict-response.ts";
 
 export interface LongRunningJob extends Limits {
-  /** The directory of this job. The program has another one for itself. */
+  /** The job's directory, which is separate from the program's working directory. */
   readonly directory: string;
   readonly line: string;
   readonly onProgress: OnProgress;
   readonly expected: ExpectedResult;
-  /** The program is known to answer its jobs, so an exit without an answer is no success. */
+  /** Whether the program is known to respond to jobs. If so, exiting without a response isn't a success. */
   readonly must_answer: boolean;
-  /** The program is known to report a success in a documented way, so an unknown line before an exit is only a log line. */
+  /**
+   * Whether the program is known to report success in a documented format. If so, an unrecognized line before
+   * it exits is treated as a log line.
+   */
   readonly answers_as_documented: boolean;
 }
 
-/** What the pool has noticed about a program during a job. */
+/** The program's behavior during a job, as observed by the pool. */
 interface Conduct {
-  /** It reported its success with a documented answer. */
+  /** The program reported success in a documented format. */
   documented?: boolean;
-  /** It gave an answer that is not documented. */
+  /** The program responded in an undocumented format. */
   undocumented?: boolean;
-  /** It answered, but closed its result only when it was asked to end. */
+  /** The program responded while its result was still open, so we had to ask it to exit. */
   left_open?: boolean;
-  /** It has answered earlier jobs, and has ended with 0 instead of answering this one. */
+  /** The program responded to earlier jobs, but exited with code 0 instead of responding to this one. */
   retired?: boolean;
-  /** It has never answered, and its exit with 0 was taken for the answer. */
+  /** The program has never responded, so we treated its exit code 0 as the response. */
   one_shot?: boolean;
 }
 
 export interface LongRunningProgram {
-  /** Whether the program still runs. If not, the next job needs a new one. */
+  /** Whether the program is still running. If not, the next job needs a new one. */
   readonly runs: boolean;
-  /** Whether it has given an answer that cannot have been the log line of a program that exits after one job. */
+  /**
+   * Whether we are sure that the program responds to jobs, as opposed to just printing logs and exiting after
+   * one job.
+   */
   readonly answers_jobs: boolean;
-  /** Proves one job at a time, and resolves as for a command that ran for this job alone. */
+  /**
+   * Runs a job, and reports its outcome in the same form as a one-shot command's. Only one job may run at a
+   * time.
+   */
   prove(job: LongRunningJob): Promise<CommandEnded & Conduct>;
-  /** Resolves when no process is left. */
+  /** Stops the program, and resolves once all of its processes have exited. */
   end(): Promise<void>;
 }
 
@@ -66,13 +75,21 @@ function unanswered(stderr: string): ProverError {
   return new ProverError("no-proof", `${reason} ${stderr}`.trim(), { output: stderr });
 }
 
-/** Resolves when Node has read what a program's pipes hold now. It polls them between any two turns of its event loop. */
+/**
+ * Waits until Node has read the data that is currently in a program's pipes. Yielding twice guarantees that
+ * the event loop polls for I/O in between.
+ */
 async function pipesRead(): Promise<void> {
   await nextTurn();
   await nextTurn();
 }
 
-/** @param done ends the line after a proof. Without it, this line is a JSON object. */
+/**
+ * Starts a long-running program.
+ *
+ * @param done The text at the end of the line that reports a finished proof. If undefined, the program
+ *   responds with a JSON object.
+ */
 export function startLongRunning(
   options: Launch,
   done: string | undefined,
@@ -84,21 +101,24 @@ export function startLongRunning(
   let runs = true;
   let tail = createTail(undefined);
   let transcript = new Transcript();
-  /** The answers to the current job that have not been looked at. */
+  /** The responses to the current job that haven't been processed yet. */
   let answers: Answered[] = [];
   let wake = () => {};
   let has_answered = false;
   let answers_jobs = false;
-  /** An undocumented answer has completed a job. If it was a log line, the real answer can come during a later job. */
+  /**
+   * Set once an undocumented response has completed a job. If that was only a log line, the real response may
+   * arrive during a later job.
+   */
   let may_lag = false;
   let current: Promise<unknown> | undefined;
   let is_silent = false;
-  /** The processes of the program when the current job began. */
+  /** The program's PIDs at the start of the current job. */
   let earlier: readonly number[] = [];
   void program.lingering.then(async (lingers) => {
     runs = false;
     if (lingers) {
-      // The last answer may still be in the pipe, and may lack its line break.
+      // The last response may still be in the pipe, and may not end with a newline.
       await sleep(MOMENT_MS, undefined, { ref: false });
       await pipesRead();
       reader.take("\n").forEach(answer);
@@ -108,7 +128,7 @@ export function startLongRunning(
     await current;
     program.release();
   });
-  // If the program ends before it has read the line, `ended` says so.
+  // Ignore write errors. If the program exits before reading the job, `ended` reports that.
   stdin?.on("error", () => {});
   stderr.setEncoding("utf8").on("data", (chunk: string) => {
     tail.take(chunk);
@@ -146,7 +166,10 @@ export function startLongRunning(
     return outcome;
   }
 
-  /** Whether a process of this job has outlived its parent. The program cannot wait for it, so the answer says nothing about it. */
+  /**
+   * Whether a process that started during this job has outlived its parent. The program can't wait for such a
+   * process, so its response doesn't prove that the process has finished.
+   */
   function hasNewOrphan(): boolean {
     const pids = program.processes();
     const started = pids.filter((pid) => pid !== program.group() && !earlier.includes(pid));
@@ -163,16 +186,20 @@ export function startLongRunning(
     const watch = { expected, stdout: () => line, processes, grace_ms };
     const evidence = await evidenceOf({ ...watch, is_announced: !hasNewOrphan() });
     if (evidence.flaw === undefined && hasExited()) {
-      // A stop may have closed a result that was still open at the answer.
+      // The result may be closed only because the program was killed after it responded.
       const outcome = await afterExit(expected, line);
       if (outcome.flaw || STOPS.includes(outcome.signal ?? "")) return outcome;
     }
-    // The program itself always runs on, so only an orphan counts.
+    // The program itself is supposed to keep running, so only an orphan counts as left running.
     const left_running = evidence.left_running === true && hasNewOrphan();
     return { code: 0, signal: null, evidence: { ...evidence, left_running }, flaw: evidence.flaw };
   }
 
-  /** Returns undefined if another answer comes before the evidence, or if the line turns out to be a log line in another way. */
+  /**
+   * Checks that the result is complete after an apparent success, for an entry without `strict`. Returns
+   * undefined if the response turns out to be a log line, for example because another one arrives while we
+   * wait.
+   */
   async function judge(
     { line, undocumented }: Answered,
     { expected, must_answer, answers_as_documented }: LongRunningJob,
@@ -184,7 +211,8 @@ export function startLongRunning(
     const watch = { expected, stdout: () => line, processes, grace_ms, is_announced, isMoot };
     let evidence = await evidenceOf({ ...watch, is_announced: is_announced && !hasNewOrphan() });
     if (evidence.writer === "open" && is_announced) {
-      // A program that has forgotten to close its result does so at its end, and writes what its buffers hold.
+      // The program may have forgotten to close its result. Close stdin so that it exits and flushes its
+      // buffers.
       conduct.left_open = true;
       stdin?.end();
       evidence = await evidenceOf({ ...watch, grace_ms: Math.max(grace_ms, MOMENT_MS) });
@@ -193,14 +221,15 @@ export function startLongRunning(
     if (waited && isMoot()) return undefined;
     if (hasExited()) {
       if (undocumented && answers_as_documented) return undefined;
-      // The program went on writing after this line, and has then ended without its answer.
+      // The program kept writing its result after this line and then exited, so the line wasn't its response.
       if (must_answer && !is_announced && evidence.changed) return undefined;
-      // An end closes the result too. A program may crash once it is done, but a stop may have hit its writer.
+      // Exiting also closes the result, so check how the program exited. A crash after it finished is
+      // harmless, but a stop signal may have interrupted the write.
       const outcome = await afterExit(expected, line);
       if (waited || outcome.code === 0 || STOPS.includes(outcome.signal ?? "")) return outcome;
     }
     may_lag ||= !is_announced;
-    // Otherwise the real answer would be taken for that of the next job.
+    // Stop the program, so that a late response isn't mistaken for the next job's.
     if (conduct.left_open || (waited && flaw !== undefined)) await end();
     return { code: 0, signal: null, flaw };
   }

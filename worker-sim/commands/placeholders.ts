@@ -1,4 +1,7 @@
-/** The names in braces that a command uses, and whether a circuit and a task have what they stand for. */
+/**
+ * Expands placeholders such as `{input}` in commands, and checks that a circuit or task provides the files
+ * that they refer to.
+ */
 import { factsOf, hasResultFile, isVerified } from "../../src/proofs/systems/catalog.ts";
 import { ProverError } from "../failures/prover-error.ts";
 import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
@@ -17,13 +20,16 @@ function namesIn(parts: readonly string[]): readonly string[] {
   return parts.flatMap((part) => Array.from(part.matchAll(PLACEHOLDER), ([, name = ""]) => name));
 }
 
-/** `{job}` counts as `{input}` and `{files}`, unless the circuit has a file of that name. */
+/**
+ * Returns the placeholders that a command uses. `{job}` counts as `{input}` and `{files}`, unless the circuit
+ * has a file called `job`.
+ */
 export function placeholdersOf(
   { run, job, check = [] }: Command,
   { artifacts }: RegisteredCircuit,
 ): readonly string[] {
   const names = namesIn([...run, job ?? "", ...check]);
-  // A resident program outlives the task that its arguments would describe.
+  // A long-running program serves many tasks, so `{job}` in its arguments can only refer to a circuit file.
   if ("job" in artifacts || (job !== undefined && namesIn(run).includes("job"))) return names;
   return names.flatMap((name) => (name === "job" ? ["input", "files"] : name));
 }
@@ -32,7 +38,7 @@ export function taskFileValues(paths: Readonly<Record<string, string>>): Readonl
   return Object.fromEntries(Object.entries(paths).map(([name, path]) => [OF_TASK + name, path]));
 }
 
-/** Returns the files that the command needs and the circuit lacks. */
+/** Returns the files that the command needs but the circuit doesn't provide. */
 export function missingFiles(command: Command, circuit: RegisteredCircuit): readonly string[] {
   const { artifacts, system } = circuit;
   const names = placeholdersOf(command, circuit).filter((name) => !name.startsWith(OF_TASK));
@@ -41,7 +47,7 @@ export function missingFiles(command: Command, circuit: RegisteredCircuit): read
   return [...names, ...(needs_wasm ? ["wasm"] : [])].filter((name) => !known.has(name));
 }
 
-/** @throws {ProverError} if the witness command has a placeholder that would get no value */
+/** Throws `ProverError` if the witness command uses a placeholder that this circuit doesn't provide. */
 export function assertWitnessFiles(
   { witness = [] }: Pick<Command, "witness">,
   { artifacts }: RegisteredCircuit,
@@ -56,8 +62,11 @@ export function assertWitnessFiles(
 }
 
 /**
- * @param seen the needed files that earlier tasks had. This task's are added
- * @throws {ProverError} if the task lacks a file, or if the command would overlook its files and prove another input
+ * Checks that a task's files match the ones that its command uses.
+ *
+ * @param seen The required files that earlier tasks have provided. This task's files are added to it.
+ * @throws {ProverError} If a required file is missing, or if the command would ignore one of the task's files
+ *   and prove the wrong input.
  */
 export function checkTaskFiles(
   command: Command,
@@ -76,7 +85,7 @@ export function checkTaskFiles(
     const has = attached ? `only ${attached}` : "no files";
     const message = `the command needs the file ${known ?? lacking[0]}, but the task has ${has}`;
     if (known !== undefined) throw new ProverError("invalid-input", message);
-    // The name may be misspelt on this machine alone.
+    // No task has provided this file yet, so the cause may be a typo in this machine's provers file.
     const advice =
       "No task on this worker has had that file yet, so also check its spelling in the provers file.";
     throw new ProverError("files-missing", `${message}. ${advice}`, { fault: "task" });

@@ -1,6 +1,6 @@
 /**
- * The file in which the operator of a pool names commands that prove, and hosts to download from. Only this file can
- * name a command: a coordinator never can.
+ * Parses the provers file, in which a pool's operator lists prover commands and allowed download hosts.
+ * Commands come only from this file, so a cluster can never supply one.
  */
 
 import { readFileSync } from "node:fs";
@@ -28,7 +28,7 @@ const commandLine = z
 const mentions = (parts: readonly string[], placeholder: string): boolean =>
   parts.some((part) => part.includes(placeholder));
 
-/** These fields describe `run`. Without `run`, the pool's own settings apply. */
+/** The fields that require `run`. An entry without `run` uses the pool's own settings instead. */
 const OF_RUN = ["job", "check", "empty_output", "slots", "gpus"] as const;
 
 const command = z
@@ -116,7 +116,7 @@ export interface WitnessCommand extends Pick<Command, "grace_s" | "disk_gb"> {
 
 /** An entry without `run`. */
 export interface WitnessEntry extends WitnessCommand {
-  /** The folder of the provers file. */
+  /** The directory that contains the provers file. */
   readonly folder: string;
 }
 
@@ -139,20 +139,20 @@ const file = z.strictObject({
     .default({}),
 });
 
-/** Commands that share their slots, and so are one worker for the coordinator. */
+/** Commands that share slots. Each group registers with the cluster as one worker. */
 export interface CommandGroup {
-  /** A group is named after its first entry, with `_` in the place of `*`. */
+  /** The name of the group's first entry, with `*` replaced by `_`. */
   readonly name: string;
   readonly commands: Readonly<Record<string, Command>>;
-  /** The folder of the provers file. */
+  /** The directory that contains the provers file. */
   readonly folder?: string;
 }
 
 export interface ProversFile {
   readonly groups: readonly CommandGroup[];
-  /** The circuits that the pool's own prover proves after a witness command. */
+  /** The entries that have only a `witness` command. The pool proves their circuits itself. */
   readonly witnesses: ReadonlyMap<string, WitnessEntry>;
-  /** The names and patterns of all entries, in the order of the file. */
+  /** The names and patterns of all entries, in file order. */
   readonly names: readonly string[];
   readonly hosts: AllowedHosts;
 }
@@ -164,7 +164,10 @@ const TYPE_NAMES: Readonly<Record<string, string>> = {
   boolean: "true or false",
 };
 
-/** Words a schema violation so that it can follow the field's path. Values are never quoted, because some are credentials. */
+/**
+ * Describes a schema violation in a phrase that follows the field's path. It never includes values, because
+ * some are credentials.
+ */
 function describeIssue(issue: z.core.$ZodRawIssue): string {
   switch (issue.code) {
     case "unrecognized_keys": {
@@ -191,7 +194,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string {
   }
 }
 
-/** @throws {SettingProblem} */
+/** Reads and validates a provers file. Throws `SettingProblem` if it is unreadable or invalid. */
 export function readProversFile(path: string, env: NodeJS.ProcessEnv = process.env): ProversFile {
   const wrong = (reason: string) => new SettingProblem("PROVERS_FILE", `is "${path}", but ${reason}.`);
   let bytes: Uint8Array;
@@ -263,13 +266,19 @@ export function foreignGpus({ gpus = [] }: Command, env: NodeJS.ProcessEnv): str
   return `"gpus" lists the machine's GPU ${[...new Set(foreign)].join(", ")}, but this pool was given CUDA_VISIBLE_DEVICES=${given}. To use those GPUs instead, write "gpus": "visible"`;
 }
 
-/** A command starts in a directory of its own, so paths are completed here. */
+/**
+ * Expands `{folder}`, and resolves a relative program path against it. This is needed because commands run in
+ * a different working directory.
+ */
 function withFolder([program = "", ...args]: readonly string[], folder: string): string[] {
   const found = program.includes("/") && !program.startsWith("{") ? resolve(folder, program) : program;
   return [found, ...args].map((part) => part.replaceAll("{folder}", folder));
 }
 
-/** Two programs on one GPU can fail both, so commands for the same GPUs take turns. */
+/**
+ * Groups commands that use the same GPUs, so that they take turns. Running two programs on one GPU can make
+ * both fail.
+ */
 function groupsOf(
   commands: readonly (readonly [circuit: string, command: Command])[],
   wrong: (reason: string) => SettingProblem,

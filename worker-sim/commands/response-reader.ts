@@ -1,11 +1,13 @@
-/** Finds the answers in the stdout of a resident program. */
+/** Extracts responses from a long-running program's stdout. */
 import { responseIn, type JobResponse } from "./lenient-response.ts";
 import { RESULT_BYTES_MAX } from "../subprocess/run-command.ts";
 import { type StrictResponses, strictResponseIn } from "./strict-response.ts";
 
 export type Answered = JobResponse & {
   readonly line: string;
-  /** The line was too long to read, so the real answer may be yet to come, and the program must end. */
+  /**
+   * Set if the line was too long to read. The real response may still follow, so the program must be stopped.
+   */
   readonly oversized?: true;
 };
 
@@ -24,16 +26,19 @@ export class ResponseReader {
   readonly #strict: StrictResponses | undefined;
   /** The unfinished last line. */
   #rest = "";
-  /** The lines so far of an object that is printed on several, as jq does. */
+  /** Accumulates a JSON object that spans several lines, such as jq's output. */
   #object = "";
 
-  /** @param done ends the line after a proof. Without it, the answer is a JSON object. */
+  /**
+   * @param done The text at the end of the line that reports a finished proof. If undefined, responses are
+   *   JSON objects.
+   */
   constructor(done: string | undefined, strict?: StrictResponses) {
     this.#done = done;
     this.#strict = strict;
   }
 
-  /** Returns the answers that this chunk completes. */
+  /** Consumes a chunk of stdout, and returns any responses that are now complete. */
   take(chunk: string): Answered[] {
     const lines = (this.#rest + chunk.replaceAll("\0", "")).split("\n");
     this.#rest = lines.pop() ?? "";

@@ -1,7 +1,11 @@
 /**
- * Slots limit the number of proofs at the same time. A slot can have a GPU, which one pool of the machine uses at a time, and a
- * resident program, which keeps the GPU between two proofs unless another pool needs it. A dead GPU fails at once and is always
- * free, so it would take task after task. Its slot therefore rests while another one proves.
+ * Manages the slots that limit how many proofs run concurrently.
+ *
+ * A slot can have a GPU, which only one pool on the machine may use at a time. It can also have a
+ * long-running program, which holds on to the GPU between proofs unless another pool needs it.
+ *
+ * A broken GPU fails immediately, so its slot is always free and would fail one task after another. To
+ * prevent that, a slot that keeps failing enters a cooldown, provided that another GPU is working.
  */
 import { rm } from "node:fs/promises";
 import { lockGpu } from "../machine/locks.ts";
@@ -10,35 +14,41 @@ import type { LongRunningProgram } from "./long-running-program.ts";
 const FAILURES_UNTIL_REST = 3;
 const REST_FIRST_MS = 60_000;
 const REST_MS_MAX = 600_000;
-/** A program yields its GPU after so long without a job. A shorter gap lies between two tasks. */
+/**
+ * How long a program must be idle before it yields its GPU to another pool. Shorter gaps are normal between
+ * tasks.
+ */
 const IDLE_MS = 1_000;
-/** A busy program yields after the proof during which another pool has waited so long, because each change loads a key. */
+/**
+ * Once another pool has waited this long for the GPU, a busy program yields it after the current proof. The
+ * interval is long because every switch reloads a key.
+ */
 const TURN_MS = 300_000;
-/** A pool that has not asked for so long no longer waits. */
+/** If another pool hasn't requested the GPU for this long, we assume that it has stopped waiting. */
 const ASKS_EVERY_MS_MAX = 5_000;
 
 export interface Slot {
   readonly device: string | undefined;
   resident?: {
-    /** The only circuit that it proves. */
+    /** The circuit that this program was started for. */
     readonly circuit: string;
-    /** Its working directory, which is removed when it has ended. */
+    /** The program's working directory, which is removed after it exits. */
     readonly directory: string;
     readonly program: LongRunningProgram;
-    /** When its failures and refused proofs since its last accepted proof were. */
+    /** The times of the program's failures and rejected proofs since its last accepted proof. */
     failed_at: readonly number[];
-    /** It seems broken, and gets no further job. */
+    /** Set if the program appears to be broken. It is replaced before the next job. */
     broken?: true;
-    /** Whether it has made a proof, and so has loaded its key. */
+    /** Whether the program has produced a proof, which shows that its key is loaded. */
     used: boolean;
-    /** Whether it has seen a sealed input, which it may quote in the error of a later task. */
+    /** Whether the program has seen a sealed input, which it could leak in a later task's error message. */
     knows_secrets?: true;
   };
-  /** Releases the GPU. Absent while this pool does not have it. */
+  /** Releases the GPU's lock. It is set only while this slot holds the lock. */
   unlock?: () => void;
-  /** When its last few failures since an accepted proof were. */
+  /** The times of the slot's most recent failures since its last accepted proof. */
   failed_at: readonly number[];
-  /** The number of rests since that proof. */
+  /** The number of cooldowns since the last accepted proof. */
   rests: number;
   resting?: NodeJS.Timeout;
   busy_since?: number;
@@ -56,22 +66,31 @@ interface Waiter {
 
 export interface Slots {
   readonly count: number;
-  /** The circuits of the resident programs. */
+  /** The circuits that currently have a long-running program. */
   readonly loaded: readonly string[];
   readonly gpusInCooldown: readonly string[];
-  /** Records a failure or a refused proof, and returns whether the slot rests now. */
+  /** Records a failure or a rejected proof, and returns whether the slot is now in cooldown. */
   failed(slot: Slot): boolean;
-  /** Forgets the failures before an accepted proof. Its verdict can arrive after further ones, which still count. */
+  /**
+   * Clears the failures that preceded an accepted proof. Failures that occurred while we waited for the
+   * verdict still count.
+   */
   accepted(slot: Slot, proved_at: number): void;
-  /** Waits for a slot. It is free again when `use` has ended, and no process is left but the resident program. */
+  /**
+   * Waits for a free slot and calls `use` with it. The slot is released once `use` has settled and all
+   * processes except the long-running program have exited.
+   */
   with<Result>(waiter: Waiter, use: (slot: Slot) => Promise<Result>): Promise<Result>;
-  /** Ends the resident programs of circuits that are no longer served. A program that is proving finishes first. */
+  /**
+   * Stops the long-running programs of circuits that are no longer served. A busy program finishes its proof
+   * first.
+   */
   endRetired(): void;
-  /** Call it when nothing is proved any more. */
+  /** Stops all programs and releases their GPUs. Call it only after all proofs have finished. */
   close(): Promise<void>;
 }
 
-/** The slot keeps its GPU. */
+/** Stops the slot's long-running program and removes its directory, without releasing the GPU. */
 export async function stopLongRunning(slot: Slot): Promise<void> {
   if (slot.resident === undefined) return;
   await slot.resident.program.end();
@@ -79,7 +98,7 @@ export async function stopLongRunning(slot: Slot): Promise<void> {
   delete slot.resident;
 }
 
-/** @param devices the GPU of each slot; undefined for a slot without one */
+/** Creates one slot for each item of `devices`, which is the slot's GPU, or undefined if it has none. */
 export function createSlots(
   devices: readonly (string | undefined)[],
   isServed: (circuit: string) => boolean,
@@ -111,7 +130,9 @@ export function createSlots(
     waiting.shift()?.();
   }
 
-  /** Looks again at a free slot, which gets no proof meanwhile. */
+  /**
+   * Rechecks whether a free slot should keep its program and GPU. The slot is unavailable until that is done.
+   */
   function review(slot: Slot, yields: boolean): void {
     free.splice(free.indexOf(slot), 1);
     const released = release(slot, yields).finally(() => releasing.delete(released));
@@ -144,7 +165,10 @@ export function createSlots(
     slot.resting = setTimeout(wake, Math.min(REST_FIRST_MS * 2 ** slot.rests++, REST_MS_MAX)).unref();
   }
 
-  /** Of the slots that fail least, an empty one is preferred to one that has another circuit's key loaded. */
+  /**
+   * Returns the index of the best free slot, or -1. Among those with the fewest failures, we prefer one that
+   * has this circuit's key loaded, and then an empty one.
+   */
   function bestFor(circuit: string): number {
     const rank = ({ failed_at, resident }: Slot): number =>
       3 * failed_at.length + (resident === undefined ? 1 : resident.circuit === circuit ? 0 : 2);
@@ -158,7 +182,7 @@ export function createSlots(
       return all.flatMap(({ device = "", resting }) => (resting === undefined ? [] : device));
     },
     failed(slot) {
-      // Slots without a GPU are all alike.
+      // Slots without a GPU are interchangeable, so a cooldown wouldn't help.
       if (slot.device === undefined) return false;
       slot.failed_at = [...slot.failed_at, performance.now()].slice(-FAILURES_UNTIL_REST);
       const [since = 0] = slot.failed_at;

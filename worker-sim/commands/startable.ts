@@ -1,13 +1,16 @@
-/** Whether a program of the operator can be started, found out without starting it. */
+/** Checks whether a command in the provers file can be started, without running it. */
 import { existsSync } from "node:fs";
 import { access, constants, open, stat } from "node:fs/promises";
 import { basename, delimiter, isAbsolute, join, normalize } from "node:path";
 
-/** The kernel reads no more of a script's first line. */
+/** The kernel reads at most this much of a script's shebang line. */
 const FIRST_LINE_BYTES = 256;
 
 const HAS_CRLF = "it has Windows (CRLF) line endings";
-/** A space alone says nothing, because a folder's name may have one. */
+/**
+ * Matches a program name that mistakenly includes arguments. A space alone isn't enough, because directory
+ * names can contain spaces.
+ */
 const HAS_ARGUMENTS = /^[^/]*\s|\s(?:\{|--?\w)/;
 
 const START_ERRORS: Readonly<Record<string, string>> = {
@@ -18,7 +21,7 @@ const START_ERRORS: Readonly<Record<string, string>> = {
 };
 
 function remedyFor(program: string, reason: string, field: string): string {
-  // The search for a program gives EACCES instead of ENOENT if a folder of the PATH cannot be read.
+  // Looking up a missing program fails with EACCES instead of ENOENT if a directory in PATH is unreadable.
   if (/ENOENT|EACCES/.test(reason) && HAS_ARGUMENTS.test(program))
     return `In "${field}", list the program and each argument as separate strings, because the command doesn't run in a shell`;
   if (reason.includes("EACCES")) return `Make it executable with \`chmod +x ${program}\``;
@@ -29,7 +32,11 @@ function remedyFor(program: string, reason: string, field: string): string {
   return `Correct "${field}" in the pool's provers file`;
 }
 
-/** @param field the field of the PROVERS_FILE that names the program */
+/**
+ * Builds the error message for a program that couldn't be started, including a suggested fix.
+ *
+ * @param field The command's key in the provers file, such as "run".
+ */
 export function notStarted(program: string, reason: string, field: string): string {
   // The reason may be a bare code, or Node's message, which ends with one.
   const code = reason.slice(reason.lastIndexOf(" ") + 1);
@@ -37,7 +44,10 @@ export function notStarted(program: string, reason: string, field: string): stri
 }
 
 const INTERPRETER = /^(?:python[\d.]*|node|(?:ba|da|z)?sh|ruby|perl|bun)$/;
-/** An absolute path without a placeholder. It needs its extension, because Node would add a missing one. */
+/**
+ * Matches an absolute script path without placeholders. We require an extension, because Node can resolve a
+ * path without one to a different file name.
+ */
 const SCRIPT_PATH = /^\/[^{]*\.(?:py|sh|[cm]?[jt]s|rb|pl)$/;
 
 /** Returns the argument that the program takes as its script, if the program is an interpreter. */
@@ -46,8 +56,9 @@ function scriptOf(program: string, args: readonly string[]): string | undefined 
 }
 
 /**
- * Finds the arguments that name a file beside the provers file, where a command does not start. An interpreter is `certain` to miss
- * its script, while another program may mean another file of that name.
+ * Finds arguments that appear to be paths relative to the provers file. They won't resolve, because commands
+ * run in a different directory. The mistake is `certain` for an interpreter's script, whereas any other
+ * argument could refer to a different file with the same name.
  */
 export function pathsWithoutFolder(
   [program = "", ...args]: readonly string[],
@@ -60,7 +71,10 @@ export function pathsWithoutFolder(
   });
 }
 
-/** Says why a command cannot be started, and what to do. An interpreter without its script would exit as if the task were bad. */
+/**
+ * Explains why a command can't be started and how to fix it, or returns undefined. It also checks an
+ * interpreter's script, because a missing script would look like a failure of the task.
+ */
 export async function whyNotStartable(
   [program, ...args]: readonly string[],
   field: string,
@@ -73,9 +87,9 @@ export async function whyNotStartable(
   return obstacle && notStarted(program, obstacle, field);
 }
 
-/** Why the program cannot be started; undefined if nothing speaks against it. */
+/** Returns the reason why the program can't be started, or undefined if we find none. */
 export async function obstacleTo(program: string, PATH: string | undefined): Promise<string | undefined> {
-  // Other systems have other rules, and a placeholder has its value only in a proof.
+  // Windows looks up programs differently, and placeholders aren't expanded until a proof runs.
   if (process.platform === "win32" || program.includes("{")) return undefined;
   if (!program.includes("/") && PATH === undefined) return undefined;
   const paths = program.includes("/")
@@ -100,7 +114,7 @@ async function errorOf(path: string): Promise<string | undefined> {
 }
 
 async function obstacleToInterpreter(path: string): Promise<string | undefined> {
-  // A binary need not be readable.
+  // A binary can be executable without being readable.
   const file = await open(path).catch(() => undefined);
   if (file === undefined) return undefined;
   const { buffer } = await file.read(Buffer.alloc(FIRST_LINE_BYTES)).finally(() => file.close());

@@ -1,4 +1,7 @@
-/** What `{job}` tells a zkVM's prover about the statement, so that it can find a mistake before it proves. */
+/**
+ * Adds the expected statement to `{job}`, so that a zkVM prover can detect a mismatch before it starts
+ * proving.
+ */
 
 import { factsOf } from "../../src/proofs/systems/catalog.ts";
 import { conditionOf, expectedPublicValues } from "../../src/proofs/systems/zkvm/public-values.ts";
@@ -6,7 +9,10 @@ import { ProverError } from "../failures/prover-error.ts";
 import type { RegisteredCircuit } from "../prover/downloads/registered-circuit.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 
-/** A sealed task has `expect` as it was submitted, and a program gets only two of its forms. */
+/**
+ * Returns the job's `program_vkey` and `expect` fields. A sealed task contains `expect` exactly as it was
+ * submitted, so we normalize it to one of the two forms that programs support.
+ */
 export function statementFields({ system, program_vkey }: RegisteredCircuit, job: ProofJob): object {
   if (factsOf(system)?.states !== "public-values") return {};
   const { data } = expectedPublicValues.safeParse(job.expect);
@@ -16,8 +22,10 @@ export function statementFields({ system, program_vkey }: RegisteredCircuit, job
 }
 
 /**
- * The failure of a program that has answered with another key than its circuit's. The text has only the keys, so it quotes no secret.
- * @param answered the key in the program's answer
+ * Returns an error if the program reported a key other than the circuit's `program_vkey`. The message
+ * contains only the two keys, so it can't leak a secret.
+ *
+ * @param answered The key in the program's response.
  */
 export function otherProgramError(
   { program_vkey }: RegisteredCircuit,

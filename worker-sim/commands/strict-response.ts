@@ -1,16 +1,20 @@
-/** What a line on the stdout of a resident program means if its entry has `"strict": true`. Nothing is guessed. */
+/**
+ * Interprets a line of a long-running program's stdout, for entries with `"strict": true`. Unlike
+ * lenient-response.ts, it uses no heuristics.
+ */
 import { type Fields, failureOf, type JobResponse, ownKeyIn } from "./lenient-response.ts";
 
 export interface StrictResponses {
-  /** Whether the object is a proof in the form of the circuit's system. */
+  /** Whether the object is a proof in the format of the circuit's proof system. */
   isResult(object: Fields): boolean;
-  /** Called for a line that looks like JSON, but is no answer. */
+  /** Called for a line that looks like JSON but isn't a valid response. */
   onIgnored(): void;
 }
 
 /**
- * Returns undefined for a log line.
- * @param done if given, only a line that ends with this text is a success
+ * Parses a line as a response. Returns undefined if it is a log line.
+ *
+ * @param done If set, only a line that ends with this text counts as a success.
  */
 export function strictResponseIn(
   line: string,
@@ -31,7 +35,10 @@ export function strictResponseIn(
   return undefined;
 }
 
-/** An indented object is no answer, because it can be an item in a log of several lines. */
+/**
+ * Parses a line as a JSON object. Indented lines are ignored, because they may be part of a multi-line log
+ * entry.
+ */
 function objectOf(line: string): Fields | undefined {
   const text = line.replace(/^\uFEFF/, "");
   try {

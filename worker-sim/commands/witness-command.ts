@@ -17,8 +17,8 @@ export const WITNESS_FILE = "witness.wtns";
 const SIGNALS_FILE = "signals.json";
 
 /**
- * circom's calculator prints one of these lines, and aborts, if the input is bad. They match only names and counts. The rest of the
- * output is never quoted with them, because a circuit's `log` prints secret values.
+ * The messages that circom's calculator prints before it aborts on an invalid input. The patterns match only
+ * names and counts. We report only the matched text, because a circuit's `log` calls can print secret values.
  */
 const BAD_INPUT = [
   /^Failed assert in template\/function [\w$]+ line \d+\.(?: Followed trace of components: [\w$.[\]]+)?/m,
@@ -26,9 +26,15 @@ const BAD_INPUT = [
   /\bError loading signal [\w$.[\]]+: (?:Not enough|Too many) values/,
   /^(?:Signals? not found|Signal assigned twice|No more signals to be assigned)/m,
 ];
-/** GMP raises SIGFPE for a division by zero. A shell around the calculator reports it by its exit code, or only by this line. */
+/**
+ * GMP raises SIGFPE on division by zero. If a shell script wraps the calculator, we see only the exit code or
+ * the shell's message.
+ */
 const DIVIDED_BY_ZERO = { signal: "SIGFPE", code: 136, line: /\bFloating point exception\b/ };
-/** The calculator also prints the file's name, but aborts before it has flushed that line. */
+/**
+ * Matches the error for a missing `.dat` file. The calculator also prints the file's name, but aborts before
+ * flushing that line.
+ */
 const NO_DAT_FILE = /'std::system_error'\s+what\(\):\s+open: /;
 
 export interface WitnessRun {
@@ -44,8 +50,9 @@ export interface WitnessRun {
 }
 
 /**
- * Writes {@link WITNESS_FILE} into the directory of the launch, and returns its path. The witness fits the key, and has the task's public signals.
- * @throws {ProverError}
+ * Runs the witness command, and returns the path of {@link WITNESS_FILE} in `launch.directory`. Rejects with
+ * `ProverError` if the command fails, or if the witness doesn't match the proving key or the task's public
+ * signals.
  */
 export async function calculateWitness({
   command,
@@ -57,10 +64,10 @@ export async function calculateWitness({
 }: WitnessRun): Promise<string> {
   const { directory, signal } = launch;
   const paths = { directory, input: join(directory, SIGNALS_FILE), witness: join(directory, WITNESS_FILE) };
-  // A circuit that a command proves can have no key, or one in another format.
+  // A circuit that is proved by a command may have no zkey, or a key in a different format.
   const key = await readProvingKey(files.zkey ?? "").catch(() => undefined);
   const signals_file = { path: paths.input, order: key?.order ?? FIELD_ORDER };
-  // An exact number would lose its class on the way to the thread.
+  // Send exact numbers as strings, because class instances don't survive being posted to a thread.
   await threads.writeWitness({ ...job, input: withQuotedIntegers(job.input), signals_file }, signal);
 
   const [program = "", ...args] = command.witness.map((part) => filled(part, { ...files, ...paths }));
@@ -75,7 +82,8 @@ export async function calculateWitness({
   onEnded({ ...ended, stdout: "", field: "witness" });
   const limit = timeLimitText(launch.runtimeLimit?.() ?? Infinity, 0);
   const failure = failureOf(ended, { ...command, run: command.witness }, limit, "witness") ?? ended.flaw;
-  // A script around the calculator can hide its exit code, so a missing witness is explained in the same way.
+  // A wrapper script can hide the calculator's exit code, so we also look for circom's errors if the witness
+  // is missing.
   const witness = await (failure ? Promise.reject(failure) : read()).catch((error: unknown) => {
     throw circomFailure(ended) ?? error;
   });
@@ -92,7 +100,10 @@ export async function calculateWitness({
   return paths.witness;
 }
 
-/** circom's calculator ends with 0 also when its arguments are wrong, and when the disk is full. Neither is a fault of the task. */
+/**
+ * Reads the calculated witness. circom's calculator exits with code 0 even if its arguments are wrong or the
+ * disk is full, so a missing or invalid file is blamed on the machine.
+ */
 function readCalculated(path: string, public_count: number): Promise<Witness> {
   return readWitness(path, public_count).catch((cause: unknown) => {
     const flaw = cause instanceof BadFile ? cause.message : "is missing";

@@ -1,6 +1,6 @@
 /**
- * The pool's own prover, for entries of the provers file that have `witness` and no `run`. The command takes the place of the circuit's
- * wasm, so it runs within the slot and the memory reservation of its proof.
+ * Wraps the pool's own prover to support entries in the provers file that have `witness` but no `run`. The
+ * command replaces the circuit's wasm, so it runs within the proof's slot and memory reservation.
  */
 
 import { stat } from "node:fs/promises";
@@ -22,7 +22,10 @@ import { pathsWithoutFolder, whyNotStartable } from "./startable.ts";
 
 export interface WitnessProverOptions extends Omit<CommandProverOptions, "group" | "threads"> {
   readonly entries: ReadonlyMap<string, WitnessEntry>;
-  /** It makes all proofs, also those of circuits without an entry, and is closed with this prover. */
+  /**
+   * The underlying prover, which generates all proofs, even for circuits without an entry. Closing this
+   * prover closes it too.
+   */
   readonly threads: ThreadProver;
 }
 
@@ -63,7 +66,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
       disk_bytes_max,
       signal,
       spectator,
-      // A task would show the calculator's peak as that of the whole proof, so only `--try` measures it.
+      // Measure memory only for `--try`. A task would misreport the calculator's peak as the entire proof's.
       measures_memory: spectator !== undefined,
       grace_ms: command.grace_s * 1_000,
       runtimeLimit: () => (turn ? turn.limit() : job.max_runtime_ms),
@@ -105,7 +108,7 @@ export function createWitnessProver(options: WitnessProverOptions): WitnessProve
     } catch (error) {
       throw error instanceof ProverError ? Object.assign(error, { measured: await measure(true) }) : error;
     } finally {
-      // The next proof does not wait until large files are removed.
+      // Free the slot now, so that the next proof doesn't wait for large files to be removed.
       turn?.end();
     }
   }

@@ -13,7 +13,7 @@ import { tokenFile } from "./connection/token-file.ts";
 export interface PoolConfiguration extends MachineLimits {
   /** Addresses of routers or replicas. If one fails, the next one is used. */
   readonly urls: readonly string[];
-  /** Turns off the use of the addresses that the hosts tell. */
+  /** Set to false to ignore the addresses that the hosts advertise. */
   readonly learn_addresses?: false;
   readonly token?: string | (() => string);
   /** Tasks can require these labels. */
@@ -22,17 +22,17 @@ export interface PoolConfiguration extends MachineLimits {
   /** The number of proofs that run at the same time. */
   readonly threads: number;
   /**
-   * The number of cores that one proof may use while they are idle. If it is absent, rapidsnark uses all cores, and the built-in prover and
-   * snarkjs use as many as the pool has memory for.
+   * The number of idle cores that one proof may use. By default, rapidsnark uses all cores, while the
+   * built-in prover and snarkjs use as many as the pool has memory for.
    */
   readonly proof_cores?: number | undefined;
-  /** Absolute path of the program that proves Groth16 on BN254 in place of the built-in prover. */
+  /** The absolute path of rapidsnark, which replaces the built-in prover for Groth16 on BN254. */
   readonly rapidsnark?: string;
   /** Turns off the built-in prover's use of AVX2, or replaces that prover with snarkjs. */
   readonly groth16_prover?: "built-in-no-avx2" | "snarkjs";
-  /** Number of leases that wait in the pool for a thread; 1 if absent. */
+  /** How many extra tasks to lease while all threads are busy. Defaults to 1. */
   readonly prefetch?: number | undefined;
-  /** Names or patterns of the circuits to prove; if absent, all that the pool can prove. */
+  /** Names or patterns of the circuits to prove. Defaults to all that the pool can prove. */
   readonly circuits?: readonly string[] | undefined;
   /** The content of `PROVERS_FILE`: the prover commands that the pool may run, and the hosts from which it may download. */
   readonly provers?: ProversFile | undefined;
@@ -43,13 +43,13 @@ export interface PoolConfiguration extends MachineLimits {
   /** The file with the private keys that decrypt sealed (end-to-end encrypted) tasks. */
   readonly identity_file?: string;
   readonly log_sealed_errors?: true;
-  /** How long the pool waits for its proofs when it is stopped; one lease period if absent. */
+  /** How long to wait for running proofs at shutdown. Defaults to one lease period. */
   readonly drain_ms?: number | undefined;
-  /** The pool ends after this long without work; never if absent. */
+  /** If set, the pool exits after being idle for this long. */
   readonly idle_exit_ms?: number | undefined;
-  /** Port of `/metrics`; 0 chooses a free port. If absent, there are no metrics. */
+  /** The port for `/metrics`, or 0 to choose a free one. Metrics are disabled if omitted. */
   readonly metrics_port?: number | undefined;
-  /** Address of `/metrics`; all interfaces if absent. */
+  /** The address on which to serve `/metrics`. Defaults to all interfaces. */
   readonly metrics_host?: string;
 }
 
@@ -71,7 +71,7 @@ function wholeNumber(name: string, text: string | undefined, min: number, max: n
   throw new SettingProblem(name, `is "${text}", but it must be a whole number from ${min} to ${max}.`);
 }
 
-/** The id does not contain the name of the host, because all clients can see worker ids. */
+/** Generates the default worker ID. It omits the host name, because all clients can see worker IDs. */
 function randomWorkerId(): string {
   return `pool-${randomBytes(4).toString("hex")}`;
 }
@@ -89,7 +89,7 @@ function program(name: string, path: string): string {
     accessSync(path, constants.X_OK);
     if (statSync(path).isFile()) return resolve(path);
   } catch {
-    // A path that cannot be read gets the same advice as a directory.
+    // Fall through, so that an inaccessible path produces the same error as a directory.
   }
   throw new SettingProblem(name, `is "${path}", but it must be the path of an executable file.`);
 }
@@ -121,7 +121,10 @@ function gigabytes(name: string, text: string): number {
   throw new SettingProblem(name, `is "${text}", but it must be a number above 0, such as 7.5.`);
 }
 
-/** @throws {SettingProblem} with the variable, its value and the allowed values */
+/**
+ * Parses the pool's settings. If one is invalid, throws a `SettingProblem` that shows its value and what is
+ * allowed.
+ */
 export function readPoolConfiguration(env: NodeJS.ProcessEnv): PoolConfiguration {
   const variable = env.TROIKA_URL ? "TROIKA_URL" : "MASTER_URL";
   const urls = addresses(variable, env.TROIKA_URL || env.MASTER_URL || DEFAULT_URL);

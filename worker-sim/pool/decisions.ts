@@ -7,7 +7,10 @@ export function circuitPauseMs(earlier_pauses: number): number {
   return Math.min(CIRCUIT_PAUSE_MS.first * 2 ** earlier_pauses, CIRCUIT_PAUSE_MS.max);
 }
 
-/** With these codes, the cluster refuses the lease or the proof permanently. All other errors can be temporary. */
+/**
+ * The error codes with which the cluster permanently rejects a lease or proof. Any other error may be
+ * temporary.
+ */
 const DEFINITE: ReadonlySet<string> = new Set([
   "lease-unknown",
   "lease-superseded",
@@ -20,9 +23,11 @@ const DEFINITE: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Decides what to do with a result that the cluster has answered with an error. `repeat` sends it again, and `drop` discards it. `keep` leaves
- * it on disk, because the cluster is being restored from a backup, and may yet import the task.
- * @param same_cluster whether the answer is from the cluster that granted the lease
+ * Decides what to do with a result after the cluster responds with an error. `repeat` retries it, and `drop`
+ * discards it. `keep` leaves it on disk, because the cluster is being restored from a backup and may still
+ * import the task.
+ *
+ * @param same_cluster Whether the response came from the cluster that granted the lease.
  */
 export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "keep" | "drop" {
   if (!DEFINITE.has(code)) return "repeat";
@@ -30,9 +35,10 @@ export function afterRefusal(code: string, same_cluster: boolean): "repeat" | "k
 }
 
 /**
- * Decides what to do about the cluster's instruction for a lease in a heartbeat's answer. `stop` ends a running proof, but still delivers a
- * finished result. `drop` also discards the result. `lost` is ignored if it comes from another cluster than the one that granted the lease,
- * because a cluster that is being restored calls every lease lost until it has imported the backup.
+ * Decides how to handle a lease's directive in a heartbeat response. `stop` aborts a running proof but still
+ * delivers a finished result, whereas `drop` also discards the result. We ignore `lost` unless it comes from
+ * the cluster that granted the lease, because a cluster that is being restored reports every lease as lost
+ * until it has imported the backup.
  */
 export function afterDirective(
   directive: "continue" | "cancel" | "lost",
@@ -43,8 +49,8 @@ export function afterDirective(
 }
 
 /**
- * The pool sends an extra heartbeat about a lease's phase (such as downloading or waiting) only when the phase has lasted this long. A lease
- * that is younger than this can also start its proof without the cluster's confirmation.
+ * How long a lease's phase (such as fetching or waiting) must last before we report it in an extra heartbeat.
+ * A lease younger than this may also start its proof without confirmation from the cluster.
  */
 export const FRESH_MS = 1_000;
 
@@ -61,7 +67,7 @@ export function startsUnasked(lease: {
   return !lease.phases || (lease.held_ms < FRESH_MS && !lease.reported_waiting);
 }
 
-/** The time from the end of a proof until the pool has the lease that replaces it, with a wide margin. */
+/** A generous estimate of the time between finishing a proof and receiving the next lease. */
 const TURNAROUND_MS = 1_000;
 const DEPTH_MAX = 6;
 
@@ -77,17 +83,20 @@ export function prefetchDepth(before: number, fetch_ms: number, proof_ms: number
 export const LEASES_MAX = 1_000;
 
 export interface LeaseCounts {
-  /** The number of leases that the worker has registered to hold: one for each proving slot, and those for prefetched tasks. */
+  /** The worker's registered lease limit: one lease per proving slot, plus those for prefetched tasks. */
   readonly places: number;
-  /** The leases that count against `places`. A lease no longer counts once its result is saved on disk and the cluster knows of its delivery. */
+  /**
+   * The number of leases that count toward that limit. A lease stops counting once its result is on disk and
+   * the cluster knows that it is being delivered.
+   */
   readonly placed: number;
-  /** The number of all leases that the pool holds. */
+  /** The total number of leases that the worker holds. */
   readonly held: number;
-  /** Leases whose proof has not begun. */
+  /** The number of leases whose proof hasn't started. */
   readonly unstarted: number;
   /** The number of unstarted leases that may wait. */
   readonly prefetch: number;
-  /** Proofs that could begin now, by the machine's memory and `MAX_PROOFS`. */
+  /** How many more proofs could start now, given the machine's memory and `MAX_PROOFS`. */
   readonly room: number;
 }
 

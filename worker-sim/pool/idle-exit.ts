@@ -1,21 +1,28 @@
-/** Ends a pool that has had no work for a set time. An autoscaler cannot tell which machine is idle, but the machine can. */
+/**
+ * Shuts down a pool that has been idle for a configured time. The pool decides this itself, because an
+ * autoscaler can't tell which machine is idle.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PoolLog } from "../log.ts";
 import type { PoolMetrics } from "./metrics.ts";
 import type { Spool } from "./delivery/spool.ts";
 
 const LOOK_EVERY_MS = 100;
-/** Idle time starts to count at the first answered pull, or after this long. A pool with a wrong address, for example, thus still exits. */
+/**
+ * The idle timer starts after the first successful pull, or after this long at the latest. That way, a pool
+ * that never reaches its cluster still exits.
+ */
 const START_MS = 60_000;
 /**
- * If a cluster was restored from a backup that lacks the lease of a finished result, an idle pool stays this long after the import, in case it
- * gets the task again. After that, the task is presumably not in the backup, or runs elsewhere.
+ * If a restored cluster doesn't know the lease of a finished result, an idle pool waits this long after the
+ * import in case it receives the task again. After that, the task presumably isn't in the backup or is
+ * running elsewhere.
  */
 const AFTER_IMPORT_MS = 600_000;
 
 export interface IdleExitOptions {
   readonly idle_exit_ms: number;
-  /** Whether the pool holds a lease or downloads a circuit. */
+  /** Whether the pool holds a lease or is downloading a circuit. */
   readonly isBusy: () => boolean;
   readonly hasPulled: () => boolean;
   readonly metrics: Pick<PoolMetrics, "count">;
@@ -25,8 +32,9 @@ export interface IdleExitOptions {
 }
 
 /**
- * Calls `drain` when the pool has been idle for `idle_exit_ms` since its last accepted proof. A failure does not restart that time,
- * because the retries of a task that no machine can prove would keep every machine rented.
+ * Calls `drain` once the pool has been idle for `idle_exit_ms` since its last accepted proof. Failures don't
+ * reset the timer, because the retries of one unprovable task would otherwise keep every rented machine
+ * running.
  */
 export async function drainWhenIdle(options: IdleExitOptions, signal: AbortSignal): Promise<void> {
   const { idle_exit_ms, isBusy, hasPulled, metrics, spool, drain, log } = options;

@@ -1,6 +1,6 @@
 /**
- * `troika/pool`: a worker pool around functions that prove. It registers, pulls tasks, sends heartbeats, passes on
- * cancellations and delivers the proofs.
+ * `troika/pool` runs a worker pool with your own proving functions. It registers with the cluster, pulls
+ * tasks, sends heartbeats, forwards cancellations and delivers the proofs.
  */
 
 import { randomBytes, randomUUID } from "node:crypto";
@@ -39,21 +39,32 @@ export interface ProofRequest {
   readonly task_id: string;
   /** The input as it was submitted. For built-in circuits, the cluster adds `context` and the task's secret random number `blinding`. */
   readonly input: Readonly<Record<string, unknown>>;
-  /** The input as JSON text with all digits. Present only if it has a number that a JavaScript number cannot hold. */
+  /**
+   * The input as JSON text, at full precision. Present only if the input contains a number that JavaScript
+   * can't represent exactly.
+   */
   readonly input_json?: string;
   /**
-   * Paths of the task's files by name, if it has any. The files are removed when the function ends. Unless the request has `output`, the
-   * attempt fails if the function never reads `files`, because it has ignored a part of the input. Without `output`, `files` is also not
-   * enumerable, so copies of the request lack it.
+   * The paths of the task's files by name, if it has any. The files are deleted when your function finishes.
+   *
+   * Unless the request has `output`, your function must read this property. Otherwise the attempt fails,
+   * because part of the input was ignored. In such requests the property also isn't enumerable, so copying
+   * the request omits it.
    */
   readonly files?: Readonly<Record<string, string>>;
-  /** Only for the systems `external` and `sp1-compressed`: the path to which the function writes its result. */
+  /**
+   * The path to which your function must write its result. Set only for `external` and `sp1-compressed`
+   * circuits.
+   */
   readonly output?: string;
   /** The public inputs that the proof must have, as decimal strings. Null where the prover determines the value. */
   readonly public_inputs: readonly (string | null)[];
-  /** The value that the proof must have for the public signal that its circuit has registered with `from: "context"`, if there is one. */
+  /**
+   * The required value of the public signal that the circuit registered with `from: "context"`, if it has
+   * one.
+   */
   readonly context: string | undefined;
-  /** Aborted when the task was cancelled or given to another worker. The result is then ignored. */
+  /** Aborted if the task is canceled or reassigned to another worker. The result is then ignored. */
   readonly signal: AbortSignal;
   /** Reports the progress of the task, from 0 to 1. */
   progress(share: number): void;
@@ -71,64 +82,93 @@ export interface Proof {
  */
 export type Prove = (request: ProofRequest) => Promise<Proof>;
 
-/** Like {@link Prove}, for an external circuit, whose results the cluster does not verify. It writes a file or a folder to the path `output`. */
+/**
+ * Like {@link Prove}, but for an external circuit, whose results the cluster doesn't verify. It writes a file
+ * or directory to `request.output`.
+ */
 export type Produce = (request: ProofRequest) => Promise<void>;
 
-/** Throw it if the input cannot be proved. The task then fails without a retry. */
+/** Throw this if the input can't be proved. The task fails without being retried. */
 export class InputError extends Error {
   override readonly name = "InputError";
 }
 
-/** Throw it if this machine cannot prove the task, but another one may. The task is retried, and this does not count against `max_attempts`. */
+/**
+ * Throw this if this machine can't prove the task but another one might. The task is retried, and the attempt
+ * doesn't count toward `max_attempts`.
+ */
 export class MachineError extends Error {
   override readonly name = "MachineError";
 }
 
-/** Throw it for a temporary failure. The task is retried, and this does not count against `max_attempts`. */
+/**
+ * Throw this for a temporary failure. The task is retried, and the attempt doesn't count toward
+ * `max_attempts`.
+ */
 export class TransientError extends Error {
   override readonly name = "TransientError";
 }
 
 export interface PoolOptions extends ClientOptions {
-  /** The function for each circuit, by its name. */
+  /** The proving function for each circuit, keyed by circuit name. */
   readonly circuits: Readonly<Record<string, Prove | Produce>>;
-  /** If it is set, integers of the input from 2^53 on are passed as `BigInt`. Otherwise they are rounded, and the pool logs a warning. */
+  /**
+   * Whether to pass input integers of 2^53 or more as `BigInt`. Otherwise they are rounded, and the pool logs
+   * a warning.
+   */
   readonly exact_numbers?: boolean;
-  /** Number of proofs at the same time; 1 by default. */
+  /** The number of concurrent proofs. Defaults to 1. */
   readonly slots?: number;
-  /** The number of tasks that the pool leases in advance while all slots are busy; as many as `slots` by default. */
+  /** How many extra tasks to lease while all slots are busy. Defaults to `slots`. */
   readonly prefetch?: number;
-  /** Whether the result of an external circuit may have 0 bytes. By default, that is a failure. */
+  /** Whether an external circuit's result may be empty. By default, an empty result fails the attempt. */
   readonly empty_output?: boolean;
-  /** The id is random by default. A second pool with the same id replaces the first. */
+  /** The worker's ID, which is random by default. A second pool with the same ID replaces the first. */
   readonly worker_id?: string;
-  /** Whether the pool uses the other hosts of the cluster while none of its own addresses answers; true by default. */
+  /**
+   * Whether to fail over to the cluster's other hosts if none of the configured addresses responds. Defaults
+   * to true.
+   */
   readonly learn_addresses?: boolean;
-  /** A file with the token, which is read for each request. Without `token`, the default is `TROIKA_TOKEN_FILE`. */
+  /**
+   * A file that contains the token, which is reread for each request. Defaults to `TROIKA_TOKEN_FILE` unless
+   * `token` is set.
+   */
   readonly token_file?: string;
   /** A file with the private keys that decrypt sealed (end-to-end encrypted) tasks; `TROIKA_IDENTITY_FILE` by default. */
   readonly identity_file?: string;
-  /** Whether to log the error text of a sealed (end-to-end encrypted) task. That text can quote the task's secret input. */
+  /**
+   * Whether to log the error messages of sealed (end-to-end encrypted) tasks, which may contain private
+   * inputs.
+   */
   readonly log_sealed_errors?: boolean;
   /** The directory for the pool's files; `ARTIFACTS_DIR` or `~/.cache/troika` by default. */
   readonly artifacts_dir?: string;
-  /** The directory for proofs that are not delivered yet; `SPOOL_DIR` or `spool` in `artifacts_dir` by default. */
+  /**
+   * The directory for undelivered proofs. Defaults to `SPOOL_DIR`, or else `spool` inside `artifacts_dir`.
+   */
   readonly spool_dir?: string;
-  /** Limits the number of concurrent proofs. The limit is shared with the other pools of this machine that set it. */
+  /** Limits the number of concurrent proofs across all pools on this machine that set this option. */
   readonly max_proofs?: number;
-  /** The labels are shown with the worker, and tasks can require them. */
+  /** Labels that describe this worker. Tasks can require specific labels. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Ends the pool. Proofs that have begun are finished first. */
+  /** Abort this signal to shut the pool down gracefully. Running proofs have `drain_ms` to finish. */
   readonly signal?: AbortSignal;
-  /** The time to finish proofs after `signal`; one lease period by default. */
+  /** How long running proofs may continue after `signal` is aborted. Defaults to one lease period. */
   readonly drain_ms?: number;
-  /** Ends the pool after this long without work; never by default. The pool stays while it is still trying to deliver a result. */
+  /**
+   * If set, the pool shuts down after being idle for this long, unless it is still trying to deliver a
+   * result.
+   */
   readonly idle_exit_ms?: number;
-  /** Writes to stdout by default. */
+  /** Receives the pool's log messages, which go to stdout by default. */
   readonly log?: PoolLog;
 }
 
-/** Runs until `signal` is aborted or `idle_exit_ms` is over. Rejects if a circuit does not exist, or if the coordinator refuses the pool. */
+/**
+ * Runs a pool until `signal` is aborted or the pool has been idle for `idle_exit_ms`. Rejects if a circuit
+ * doesn't exist, or if the cluster won't accept the pool.
+ */
 export async function runPool(given: PoolOptions): Promise<void> {
   const file = given.token_file ?? (given.token === undefined ? process.env.TROIKA_TOKEN_FILE : undefined);
   const options = file ? { ...given, token: tokenFile(file) } : given;
@@ -327,7 +367,7 @@ async function proved(
   }
 }
 
-/** Waits for the coordinator as long as necessary. Undefined if `signal` was aborted before it answered. */
+/** Fetches a circuit, retrying until the cluster responds. Returns undefined if `signal` is aborted first. */
 async function circuitOf(
   circuit: string,
   client: Client,

@@ -1,4 +1,4 @@
-/** The metrics of a pool for Prometheus: process, threads, and results of leases. */
+/** Collects and serves a pool's Prometheus metrics: resource usage, lease outcomes and proving times. */
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Histogram } from "../../src/telemetry/histogram.ts";
@@ -6,11 +6,14 @@ import { family, histograms } from "../../src/telemetry/prometheus.ts";
 import { memoryOfCommands } from "../subprocess/memory-meter.ts";
 import { presentMemory } from "../machine/admission-control.ts";
 
-/** `taken`: the proof was accepted. `refused`: it was not accepted. `failed`: the prover failed. `returned`: the lease was given back. */
+/**
+ * How a lease can finish: its proof was accepted (`taken`) or rejected (`refused`), the prover `failed`, or
+ * the lease was released (`returned`).
+ */
 export const outcomes = ["taken", "refused", "failed", "returned"] as const;
 export type Outcome = (typeof outcomes)[number];
 
-/** The upper bounds of the buckets of the histogram of proving times, from 100 ms to a quarter of an hour. */
+/** The buckets of the proving time histogram, from 100 ms to 15 minutes. */
 const PROVING_BOUNDS_MS = [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000];
 
 export class PoolMetrics {
@@ -95,10 +98,6 @@ export class PoolMetrics {
   }
 }
 
-/**
- * Serves `GET /metrics` and `GET /readyz`. Port 0 chooses a free port; without `host` it listens on all interfaces. Returns the port,
- * and rejects if it is in use.
- */
 /** Explains how to fix an error from {@link serveMetrics}. */
 export function metricsAdvice(error: unknown): string {
   const { code } = error as NodeJS.ErrnoException;

@@ -44,7 +44,10 @@ export interface PoolOptions {
   readonly log: PoolLog;
   /** External prover commands get this environment without the pool's secrets, plus the variables that describe their task. */
   readonly env: NodeJS.ProcessEnv;
-  /** The least time between two reads of the cluster's list of circuits. While a WebSocket is open, the pool reads on demand and does not poll. */
+  /**
+   * The minimum interval between reads of the cluster's circuit list. While a WebSocket is open, the pool
+   * reads it on demand instead of polling.
+   */
   readonly read_every_ms?: number;
 }
 
@@ -294,8 +297,8 @@ export async function createPool(options: PoolOptions): Promise<Pool> {
 }
 
 /**
- * Adds the label `gpu_devices`, from which lists of workers show the GPUs. It is omitted if the worker already has the maximum of 32 labels,
- * and is cut to the maximum of 256 characters.
+ * Adds the `gpu_devices` label, which worker listings use to show GPUs. It is truncated to the limit of 256
+ * characters, and omitted if the worker already has the maximum of 32 labels.
  */
 function withDevices({ commands }: CommandGroup, labels: Readonly<Record<string, string>>): typeof labels {
   const gpu_devices = Object.values(commands)[0]?.gpus?.join(",").slice(0, 256);

@@ -21,11 +21,13 @@ function outlivesTerminal(): boolean {
 }
 
 /**
- * Runs until a signal arrives or the parent npm process exits, and then drains. A later SIGTERM or SIGINT ends it at once.
- * @throws {Problem} when the coordinator refuses this pool, or the environment is wrong.
+ * Runs until a signal arrives or the parent npm process exits, and then drains. A further SIGTERM or SIGINT
+ * makes it exit immediately.
+ *
+ * @throws {Problem} If a setting is invalid or the cluster rejects this pool.
  */
 export async function runPool(env: NodeJS.ProcessEnv): Promise<void> {
-  // The proxy records which variables the configuration reads. Those names are then used to warn about misspelt variables.
+  // Record which environment variables the configuration reads, so that we can warn about misspelled ones.
   const known: string[] = [];
   const get = (_: unknown, name: string): string | undefined => {
     known.push(name);

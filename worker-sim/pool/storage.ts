@@ -1,4 +1,7 @@
-/** Opens what a pool keeps on disk: the cache of circuit files, and the spool of results. The command `pool` and `troika/pool` both use it. */
+/**
+ * Opens a pool's on-disk state: the cache of circuit files and the spool of results. Both the `pool` command
+ * and the `troika/pool` library use this.
+ */
 
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
@@ -28,7 +31,7 @@ export interface Storage {
 
 type Directories = Pick<StorageOptions, "artifacts_dir" | "spool_dir">;
 
-/** The path is absolute, because commands run in other directories. */
+/** Returns the cache directory as an absolute path, because commands run in other working directories. */
 function artifactsDirectory({ artifacts_dir }: Directories, env: NodeJS.ProcessEnv): string {
   return resolve(
     artifacts_dir || env.ARTIFACTS_DIR || join(env.XDG_CACHE_HOME || join(home(), ".cache"), "troika"),
@@ -63,8 +66,8 @@ export async function openStorage(
 }
 
 /**
- * Returns the home directory, or `/` for a user without one, as Docker does. That is no error yet, because many pools never write to disk. The
- * others fail later, with advice to set `ARTIFACTS_DIR`.
+ * Returns the home directory, or `/` for a user without one, as Docker does. We don't fail here, because many
+ * pools never write to disk. Those that do will fail later, with advice to set `ARTIFACTS_DIR`.
  */
 function home(): string {
   try {

@@ -1,4 +1,7 @@
-/** Asks the cluster which circuits have tasks, for a pool that cannot offer all of its circuits at once. The overview wakes no idle cluster. */
+/**
+ * Finds out which circuits have waiting tasks, for a pool that can't offer all of its circuits at the same
+ * time. It uses the cluster's overview, because reading that doesn't wake an idle cluster.
+ */
 import type { Client } from "../../../src/client/index.ts";
 
 export interface Waiting {
@@ -11,14 +14,17 @@ export interface Waiting {
 export interface CircuitDemand {
   /** The circuits that have due tasks. */
   readonly waiting: ReadonlyMap<string, Waiting>;
-  /** More circuits have tasks than the overview lists. */
+  /** Whether the overview may have omitted circuits that have tasks. */
   readonly is_partial: boolean;
 }
 
-/** If the overview is partial, each reading looks up the tasks of this many other circuits. */
+/** If the overview is partial, each poll also queries the tasks of up to this many omitted circuits. */
 const LOOKUPS_MAX = 10;
 
-/** The returned function takes the circuits that the pool does not offer. It returns `hidden` if the cluster does not tell this token. */
+/**
+ * Returns a function that polls the demand, given the circuits that the pool isn't offering. That function
+ * returns `hidden` if the cluster doesn't report circuits to this token.
+ */
 export function demandReader(
   client: Client,
   signal: AbortSignal,
@@ -37,7 +43,8 @@ export function demandReader(
           waited_ms: since(waiting_since),
           has_provers: provers > 0 && !unmatched && !repair,
         });
-    // The overview lists the busiest circuits, so it has omitted no task if it also lists an idle circuit.
+    // The overview lists the busiest circuits. If it includes an idle one, the omitted circuits must be idle
+    // too.
     const is_partial =
       circuits_omitted !== undefined && Object.values(circuits).every((one) => one.waiting + one.leased > 0);
     const unlisted = is_partial ? unoffered.filter((name) => !Object.hasOwn(circuits, name)) : [];

@@ -1,12 +1,21 @@
-/** Decides which circuits a pool drops so that another one fits, on its disk and in its registration. */
+/**
+ * Decides which circuits to evict so that another one fits on the pool's disk and in its worker's
+ * registration.
+ */
 
-/** A circuit with tasks keeps its place for this many times the time of loading it, so the pool spends about a tenth of its time on changes. */
+/**
+ * A circuit with tasks stays loaded for at least this multiple of its load time, so the pool spends about a
+ * tenth of its time switching circuits.
+ */
 const TURN_PER_LOAD = 10;
 
 export interface Usage {
-  /** Whether tasks of the circuit wait in the cluster. */
+  /** Whether the circuit has tasks waiting in the cluster. */
   readonly is_wanted: boolean;
-  /** The time since the pool last held a lease of the circuit. Infinity if it has held none since it loaded the circuit. */
+  /**
+   * The time since the pool last held a lease for the circuit, or Infinity if it hasn't held one since
+   * loading it.
+   */
   readonly unused_ms: number;
   readonly served_ms: number;
   readonly load_ms: number;
@@ -24,7 +33,10 @@ export function isIdle({ is_wanted, unused_ms }: Usage, { idle_ms }: EvictionTim
   return !is_wanted && unused_ms >= idle_ms;
 }
 
-/** A circuit whose first task still waits for a slot has not had its turn. */
+/**
+ * Whether a circuit has been served long enough to be evicted even though it has tasks. Returns false while
+ * its first task is still waiting for a slot.
+ */
 export function hasHadTurn(usage: Usage, { turn_ms_min }: EvictionTimeouts): boolean {
   const { served_ms, load_ms, unused_ms, is_worker_busy } = usage;
   const is_over = served_ms >= Math.max(turn_ms_min, TURN_PER_LOAD * load_ms);
@@ -37,13 +49,16 @@ export interface Holder {
 
 export interface Shortage<Circuit> {
   readonly bytes: number;
-  /** Set if a worker's registration is full. It says which circuits have a place there. */
+  /** Set if a worker has reached its circuit limit. Returns whether a circuit counts toward that limit. */
   readonly hasPlace: ((circuit: Circuit) => boolean) | undefined;
 }
 
 /**
- * Returns the first `candidates` that end the shortage, or undefined if all of them do not.
- * @param holders all circuits that need their files, among them the candidates. A file is freed only with its last holder
+ * Picks `candidates` in order until evicting them would resolve the shortage. Returns undefined if even all
+ * of them aren't enough.
+ *
+ * @param holders All circuits that need their files, including the candidates. A shared file is freed only
+ *   when its last holder is evicted.
  */
 export function evictionsFor<Circuit extends Holder>(
   shortage: Shortage<Circuit>,

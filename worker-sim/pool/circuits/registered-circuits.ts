@@ -1,4 +1,7 @@
-/** Follows the circuits that operators register while the pool runs, and their tasks if the pool cannot offer all circuits at once. */
+/**
+ * Watches for circuits that operators register while the pool is running. If the pool can't offer all of them
+ * at the same time, it also watches which ones have tasks.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../../src/client/backoff.ts";
 import { askedPause } from "../../../src/client/errors.ts";
@@ -15,19 +18,28 @@ const READ_EVERY_MS = 10_000;
 
 export interface FollowOptions extends Omit<ServedOptions, "pause_ms" | "timeouts"> {
   readonly client: Client;
-  /** The circuits that the pool has built in or was told to prove. It logs those that its token excludes, or that the cluster lacks. */
+  /**
+   * The pool's built-in and configured circuits. We log any that the token excludes or the cluster doesn't
+   * have.
+   */
   readonly wanted?: readonly string[];
   /** Whether one of the pool's provers already offers this circuit, as they do for built-in ones. */
   readonly offers?: (name: string) => boolean;
   /** Returns the number of WebSocket messages from the cluster so far. The cluster sends one when the list of circuits has changed. */
   readonly messages: () => number;
-  /** Returns a promise for the cluster's next WebSocket message, or undefined while no socket is open. The list of circuits is then polled. */
+  /**
+   * Returns a promise for the cluster's next WebSocket message. Returns undefined while no socket is open, in
+   * which case we poll the list of circuits.
+   */
   readonly nextMessage: () => Promise<void> | undefined;
-  /** The least time from a successful read of the list to the next read; 10 s by default. A failed read can be retried sooner. */
+  /**
+   * The minimum interval between reads of the circuit list. Defaults to 10 s. A failed read may be retried
+   * sooner.
+   */
   readonly read_every_ms?: number;
 }
 
-/** Runs until `signal` is aborted. */
+/** Keeps the pool's circuits in sync with the cluster until `signal` is aborted. */
 export async function followCircuits(options: FollowOptions): Promise<void> {
   const { read_every_ms = READ_EVERY_MS } = options;
   const timeouts = { idle_ms: read_every_ms / 5, turn_ms_min: 3 * read_every_ms };
@@ -56,7 +68,7 @@ async function followDemand(
       await (demand === "hidden" ? served.reportDormant() : served.meet(demand));
     } catch (error) {
       if (signal.aborted) return;
-      // The pool's other requests log an outage.
+      // Don't log an outage here, because the pool's other requests already do.
       if (!(error instanceof ClientError)) throw error;
       pause_ms = Math.max(every_ms, askedPause(error) ?? 0);
     }
@@ -95,7 +107,7 @@ async function followList(
   let reported_unknown = "";
   function reportUnknown(names: ReadonlySet<string>, circuits: readonly string[] | undefined): void {
     const isAllowed = (name: string): boolean => circuits === undefined || mayUseCircuit(name, { circuits });
-    // Every pool can prove the circuit for load tests, which most clusters turn off.
+    // Skip the load-testing circuit, which every pool supports but most clusters disable.
     const unknown = wanted
       .filter((name) => name !== noop.name && isAllowed(name) && !names.has(name))
       .join(",");
@@ -163,7 +175,7 @@ async function registeredCircuits(
 ): Promise<{
   readonly listed: readonly RegisteredCircuit[];
   readonly limited_to: readonly string[] | undefined;
-  /** These include the built-in circuits. */
+  /** The names of all listed circuits, including built-in ones. */
   readonly all_names: ReadonlySet<string>;
 }> {
   const all_names = new Set<string>();

@@ -1,6 +1,8 @@
 /**
- * The registered circuits that a pool can prove, and those among them that it offers now. A circuit is offered only while its files are
- * on the disk, and a worker offers at most 100. Circuits that do not fit stay dormant until they have tasks, and then replace others.
+ * Tracks which registered circuits a pool can prove, and which of them it currently offers.
+ *
+ * A circuit is offered only while its files are on disk, and each worker can offer at most 100. A circuit
+ * that doesn't fit stays "dormant" until it has tasks, at which point we evict others to load it.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoff } from "../../../src/client/backoff.ts";
@@ -25,16 +27,19 @@ import type { PoolWorker } from "../worker/worker.ts";
 
 /** The backoff after a failed download doubles up to this limit. */
 const RETRY_MS_MAX = 3_600_000;
-/** After a download has failed because of the local disk, the backoff is capped sooner, because a retry puts no load on a server. */
+/** A lower backoff limit for failures of the local disk, because those retries put no load on a server. */
 const DISK_RETRY_MS_MAX = 30_000;
-/** A registration can name this many circuits. */
+/** The maximum number of circuits in a worker's registration. */
 const ANNOUNCED_MAX = 100;
 
-/** A prover, and the pool that announces its circuits. */
+/** A prover, and the worker that announces its circuits to the cluster. */
 export interface Subpool {
   readonly prover: OpenProver;
   readonly pool: Pick<PoolWorker, "announce" | "setProblem" | "doneWith" | "withdraw" | "usedAt" | "held">;
-  /** Returns what the pool's settings lack for this circuit. Only a restart can change that, so nothing is downloaded or retried. */
+  /**
+   * Returns an explanation if the circuit needs a setting that the pool doesn't have. Fixing that requires a
+   * restart, so nothing is downloaded or retried.
+   */
   readonly missingSetting?: (circuit: RegisteredCircuit) => string | undefined;
   /** Throws if the machine has too little memory for the circuit. */
   readonly assertFits?: (circuit: string) => void;
@@ -49,11 +54,14 @@ export interface ServedOptions {
   readonly cache: ArtifactCache;
   readonly log: PoolLog;
   readonly signal: AbortSignal;
-  /** Returns undefined for a circuit that this pool does not prove. */
+  /** Returns the subpool that proves a circuit, or undefined if there is none. */
   readonly subpoolOf: (circuit: RegisteredCircuit) => Subpool | undefined;
   /** Holds the circuits whose files are being downloaded. */
   readonly downloading: Set<RegisteredCircuit>;
-  /** The first backoff, and how long one download holds up the next. */
+  /**
+   * The initial backoff after a failure. It also limits how long we wait for one download before starting the
+   * next.
+   */
   readonly pause_ms: number;
   readonly timeouts: EvictionTimeouts;
 }
@@ -63,16 +71,18 @@ interface Known extends Holder {
   readonly text: string;
   readonly circuit: RegisteredCircuit;
   readonly subpool: Subpool;
-  /** A circuit that is `leaving` is no longer offered, and keeps its files until its proofs have ended. */
+  /** A `leaving` circuit is no longer offered, but keeps its files until its proofs have finished. */
   state: "dormant" | "preparing" | "served" | "leaving" | "failed";
   failures: number;
   retry_at: number;
   load_ms: number;
   served_at: number;
   dropped_at: number;
-  /** How often in a row the circuit was loaded for waiting tasks, of which the pool then got none. */
+  /**
+   * How many times in a row the circuit was loaded for waiting tasks without the pool receiving any of them.
+   */
   futile_loads: number;
-  /** Whether the circuit was loaded for waiting tasks, and not in advance. */
+  /** Whether the circuit was loaded on demand, as opposed to preloaded. */
   is_demanded: boolean;
 }
 
@@ -95,7 +105,7 @@ export class ServedCircuits {
     return Math.min(...this.#in("failed").map(({ retry_at }) => retry_at));
   }
 
-  /** Takes over the cluster's list, and prepares the circuits for which there is room. */
+  /** Syncs with the cluster's list of circuits, and loads those that fit without evicting others. */
   async follow(listed: readonly RegisteredCircuit[]): Promise<void> {
     const { cache, subpoolOf } = this.#options;
     const names = new Set(listed.map(({ name }) => name));
@@ -120,11 +130,12 @@ export class ServedCircuits {
         failures,
       });
     }
-    // A dropped circuit returns only for a task. It would otherwise take back the room that it has just left.
+    // Reload an evicted circuit only on demand. Otherwise it would take back the space that it just freed.
     const fresh = this.#in("dormant").filter(({ dropped_at }) => dropped_at === 0);
     if (fresh.length === 0) return;
     let room = await cache.room();
-    // Stored files come first, so that a restart replaces none. Then one large download does not delay all the others.
+    // Start with the circuits that have the least to download. That way, a restart doesn't evict cached
+    // files, and one large download doesn't delay the rest.
     for (const entry of fresh.sort((a, b) => room.absent(a.files) - room.absent(b.files))) {
       if (!this.#isDormant(entry) || this.#shortageOf(entry, room) !== undefined) continue;
       await this.#start(entry);
@@ -132,7 +143,7 @@ export class ServedCircuits {
     }
   }
 
-  /** Prepares dormant circuits that have tasks, in the place of others. */
+  /** Loads dormant circuits that have tasks, evicting others if necessary. */
   async meet(demand: CircuitDemand): Promise<void> {
     const { cache, timeouts } = this.#options;
     const waitingOf = ({ circuit }: Known) => demand.waiting.get(circuit.name);
@@ -143,7 +154,10 @@ export class ServedCircuits {
       .sort((a, b) => a.dropped_at - b.dropped_at || waitedMs(b) - waitedMs(a));
     const stale_at = Date.now() + timeouts.idle_ms;
     let room: Room | undefined;
-    /** Once a circuit waits for others to finish their turns, later ones may not take that room. */
+    /**
+     * Set once a circuit is waiting for busy ones to become evictable, so that later circuits can't take the
+     * space it needs.
+     */
     let is_reserved = false;
     for (const entry of wanted) {
       room ??= await cache.room();
@@ -156,7 +170,8 @@ export class ServedCircuits {
         is_reserved = evicted === undefined && may_end_turns;
         if (evicted === undefined) continue;
         const dropping = Promise.all(evicted.map((other) => this.#drop(other, demand)));
-        // A running proof can take hours. A later call then finds the room.
+        // Eviction waits for running proofs, which can take hours. In that case, a later call will find the
+        // space free.
         if (!(await this.#within(timeouts.idle_ms, dropping))) return;
         room = await cache.room();
         if (!this.#isDormant(entry) || this.#shortageOf(entry, room) !== undefined) return;
@@ -168,7 +183,10 @@ export class ServedCircuits {
     }
   }
 
-  /** Without a view of the demand, a dormant circuit would never be served. Its preparation fails, and tells the operator what to change. */
+  /**
+   * Tries to load all dormant circuits, so that their errors tell the operator what to change. We use this if
+   * the cluster doesn't report demand, because they would otherwise stay dormant forever.
+   */
   async reportDormant(): Promise<void> {
     for (const entry of this.#in("dormant")) if (this.#isDormant(entry)) await this.#start(entry, false);
   }
@@ -185,7 +203,7 @@ export class ServedCircuits {
     return entry.state === "dormant" && this.#isCurrent(entry) && !this.#options.signal.aborted;
   }
 
-  /** Returns false if `work` is still running after this time. */
+  /** Waits up to `ms` for `work`, and returns whether it finished. */
   async #within(ms: number, work: Promise<unknown>): Promise<boolean> {
     const over = new AbortController();
     const signal = AbortSignal.any([this.#options.signal, over.signal]);
@@ -193,7 +211,10 @@ export class ServedCircuits {
     return Promise.race([work.then(() => true), timer]).finally(() => over.abort());
   }
 
-  /** A long download goes on in the background, and does not hold up the other circuits. */
+  /**
+   * Starts loading a circuit. A long download continues in the background, so that it doesn't block other
+   * circuits.
+   */
   async #start(entry: Known, can_wait = true): Promise<void> {
     await this.#within(this.#options.pause_ms, this.#prepare(entry, can_wait));
   }
@@ -206,7 +227,10 @@ export class ServedCircuits {
     return !names.has(circuit.name) && names.size >= ANNOUNCED_MAX;
   }
 
-  /** Returns what other circuits must give up. Undefined if the circuit fits, or if dropping them would not help: `#prepare` then reports why. */
+  /**
+   * Returns what must be freed for this circuit to fit. Returns undefined if it already fits, or if evicting
+   * others wouldn't help, in which case `#prepare` reports the reason.
+   */
   #shortageOf(entry: Known, room: Room): Shortage<Known> | undefined {
     const { subpool, circuit, files } = entry;
     try {
@@ -238,7 +262,9 @@ export class ServedCircuits {
     };
   }
 
-  /** Idle circuits go first, the least recently used before the others. */
+  /**
+   * Chooses the circuits to evict for `entry`: idle ones before busy ones, and the least recently used first.
+   */
   #evictionsFor(entry: Known, shortage: Shortage<Known>, demand: CircuitDemand, may_end_turns: boolean) {
     const { timeouts } = this.#options;
     const usedAt = ({ subpool, circuit }: Known) => subpool.pool.usedAt(circuit.name) ?? 0;
@@ -246,7 +272,8 @@ export class ServedCircuits {
     const idle = served.filter((other) => isIdle(this.#usageOf(other, demand), timeouts));
     const busy = served.filter((other) => {
       const usage = this.#usageOf(other, demand);
-      // A circuit whose files were already stored has loaded quickly, but a change costs the download of the other one too.
+      // Use the longer load time. The served circuit may have loaded quickly from the cache, but switching
+      // also means downloading the new one.
       const load_ms = Math.max(usage.load_ms, entry.load_ms);
       return may_end_turns && !isIdle(usage, timeouts) && hasHadTurn({ ...usage, load_ms }, timeouts);
     });
@@ -257,7 +284,8 @@ export class ServedCircuits {
     const { circuit, subpool } = entry;
     const { is_wanted, unused_ms } = this.#usageOf(entry, demand);
     entry.state = "leaving";
-    // Its tasks may need labels or a key that this pool lacks. The backoff keeps it from downloading the files again and again.
+    // If we received none of the circuit's tasks, they may require labels or a key that this pool doesn't
+    // have. Back off, so that we don't keep downloading its files.
     entry.futile_loads = is_wanted && unused_ms === Infinity ? entry.futile_loads + 1 : 0;
     const pauses = { first_ms: this.#options.timeouts.turn_ms_min, max_ms: RETRY_MS_MAX };
     entry.retry_at = entry.futile_loads === 0 ? 0 : Date.now() + backoff(entry.futile_loads, pauses);
@@ -273,8 +301,9 @@ export class ServedCircuits {
   }
 
   /**
-   * Whether a download that has found no room needs no help from the operator. Another download can take the room after it was measured.
-   * Unused keys then make way for the circuit's tasks, or have done so already.
+   * Releases the files of a circuit whose download ran out of space, and returns whether the pool can recover
+   * without the operator. Another download may have taken the space after we measured it. That is harmless if
+   * evicting other circuits would free enough, or already has.
    */
   async #wasOvertaken(entry: Known): Promise<boolean> {
     entry.state = "leaving";
@@ -284,7 +313,12 @@ export class ServedCircuits {
     return room.lacking(entry.files) <= 0 && entry.failures++ === 0;
   }
 
-  /** @param can_wait whether the circuit can stay dormant until it has tasks */
+  /**
+   * Downloads a circuit's files and starts offering it. On failure, reports the problem and schedules a
+   * retry.
+   *
+   * @param can_wait Whether a circuit that runs out of space may stay dormant until it has tasks.
+   */
   async #prepare(entry: Known, can_wait: boolean): Promise<void> {
     const { cache, log, signal, downloading, pause_ms: first_ms } = this.#options;
     const { circuit, subpool } = entry;
@@ -315,7 +349,8 @@ export class ServedCircuits {
       entry.load_ms = entry.served_at - began_at;
       log("circuit ready", { circuit: name });
       await subpool.pool.setProblem(name, undefined);
-      // Circuits that get ready meanwhile share the next registration. If the cluster refuses it, the pool's own requests end the pool.
+      // Don't wait, so that circuits that become ready in the meantime share the next registration. If the
+      // cluster rejects it, the worker's other requests fail too and stop the pool.
       subpool.pool.announce().catch(() => {});
     } catch (error) {
       if (signal.aborted) return;
@@ -333,14 +368,18 @@ export class ServedCircuits {
         { circuit: name, error: message, retry_in_s: Math.ceil(pause_ms / 1_000) },
         "warn",
       );
-      // An error is ignored here: if the cluster refuses this worker, the pool's own requests get that refusal too, and end the pool.
+      // Errors are safe to ignore. If the cluster rejects this worker, its other requests fail too and stop
+      // the pool.
       if (this.#isCurrent(entry)) subpool.pool.setProblem(name, message).catch(() => {});
     } finally {
       if (entry.state === "failed" || !this.#isCurrent(entry)) await this.#releaseFiles(entry);
     }
   }
 
-  /** Releases the files of a circuit, except those that other circuits need. If that fails, they stay until the pool ends. */
+  /**
+   * Unpins a circuit's files, except those that other circuits need. If that fails, they stay pinned until
+   * the pool exits.
+   */
   async #releaseFiles({ files }: Known): Promise<void> {
     const needs = ({ state, subpool, circuit }: Known) =>
       state === "preparing" || subpool.prover.circuits.some(({ name }) => name === circuit.name);
@@ -357,8 +396,8 @@ export class ServedCircuits {
     const { name } = circuit;
     this.#known.delete(name);
     subpool.prover.remove(name);
-    // The files stay until the circuit's proofs have ended. Those proofs may still be needed, because a cluster that is being restored lists no
-    // circuits until it has imported its backup.
+    // Keep the files until the circuit's running proofs finish. Those proofs may still be needed, because a
+    // cluster that is being restored lists no circuits until it has imported its backup.
     void subpool.pool.doneWith(name).then(() => this.#releaseFiles(entry));
     this.#options.log(
       "circuit no longer listed: it was retired, or the cluster has not imported its backup yet",
@@ -375,7 +414,10 @@ function isOfDisk(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof ArtifactProblem && error.cause.of_disk;
 }
 
-/** The cache has refused the download. A write that has failed has the system's error as its cause. */
+/**
+ * Whether the cache rejected the download because it wouldn't fit. Unlike a failed write, that error has no
+ * system error as its cause.
+ */
 function lacksRoom(error: unknown): boolean {
   return isOfDisk(error) && Object(error).cause.cause === undefined;
 }

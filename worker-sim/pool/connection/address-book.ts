@@ -1,9 +1,10 @@
 /**
  * Chooses between a pool's configured addresses and those that it has learned from the hosts.
  *
- * A learned address is used only while no configured one serves, and only shortly after its `/health` has shown the founding that the pool
- * knows. A certificate is no such proof, because a host of the cluster before a restore still has a valid one. Only a configured address
- * can introduce another founding.
+ * We use a learned address only while no configured one is working, and only if its `/health` recently
+ * reported the expected `founding_id`, which identifies the cluster. A valid certificate isn't enough,
+ * because a host left over from before a restore still has one. Only a configured address can introduce a new
+ * `founding_id`.
  */
 import { isLoopback } from "../../../src/api/loopback.ts";
 import type { ClusterView } from "../../../src/api/members.ts";
@@ -14,17 +15,20 @@ import type { PoolLog } from "../../log.ts";
 import { spread } from "./spread.ts";
 import type { Learned, AddressFile } from "./address-file.ts";
 
-/** A check of the founding is valid for this long. Reviews renew it well before. */
+/**
+ * How long we trust a learned address after checking its `founding_id`. Periodic calls to `review` renew the
+ * check well before it expires.
+ */
 const CHECK_VALID_MS = 20_000;
-/** A review takes a silence that is at most this old as the result of its own probe. */
+/** If an address failed to respond this recently, `review` treats it as down without probing it again. */
 const SILENCE_VALID_MS = 1_000;
 const ADVICE_EVERY_MS = 60_000;
 const LEARNED_MAX = 32;
 
-/** What `/health` has shown. */
+/** The result of probing `/health`. */
 export interface Seen {
   readonly founding_id: string | undefined;
-  /** False for a host that reaches no majority. */
+  /** Whether the host can serve requests, which requires it to reach a quorum. */
   readonly serves: boolean;
   /** The host that responded. */
   readonly host?: string | undefined;
@@ -35,7 +39,9 @@ export interface AddressBookOptions {
   readonly worker_id: string;
   readonly memory: AddressFile;
   readonly learned: Learned | undefined;
-  /** Reads `/health` without a token. Resolves with undefined unless Troika answers. */
+  /**
+   * Fetches `/health` without a token. Returns undefined if there is no response, or if it isn't from Troika.
+   */
   readonly probe: (url: string) => Promise<Seen | undefined>;
   readonly log: PoolLog;
 }
@@ -46,9 +52,12 @@ const isLocal = (url: string): boolean => URL.canParse(url) && isLoopback(new UR
 export class AddressBook implements Fallback {
   readonly #options: AddressBookOptions;
   #learned: Learned | undefined;
-  /** The learned addresses that this pool may use at all. */
+  /** The learned addresses that are eligible as fallbacks. */
   #spare: readonly string[] = [];
-  /** The learned addresses in use, and when their check began. It is undefined while the pool uses the configured ones. */
+  /**
+   * The learned addresses in use, and when we started checking them. Undefined while the pool is using its
+   * configured addresses.
+   */
   #checked: { readonly urls: readonly string[]; readonly at: number } | undefined;
   #reviewing: Promise<void> | undefined;
   readonly #silent_at = new Map<string, number>();
@@ -73,7 +82,7 @@ export class AddressBook implements Fallback {
     return this.#learned?.founding_id;
   }
 
-  /** Whether the pool has left its configured addresses. It then needs regular reviews. */
+  /** Whether the pool has failed over to learned addresses. If so, `review` must be called regularly. */
   get isAway(): boolean {
     return this.#checked !== undefined;
   }
@@ -90,7 +99,10 @@ export class AddressBook implements Fallback {
     return untried().length === 0 ? result : this.#roundAt(untried(), round);
   }
 
-  /** Each host has its own variable of tokens, so a refusal of the token is final only at a configured address. */
+  /**
+   * Tries a request at `urls`. Each host has its own `TROIKA_TOKENS`, so an `unauthorized` error is final
+   * only if it comes from a configured address.
+   */
   async #roundAt(urls: readonly string[], round: Round): Promise<Response | ClientError> {
     const result = await round(urls);
     const is_configured = urls.some((url) => this.#options.configured.includes(url));
@@ -122,7 +134,10 @@ export class AddressBook implements Fallback {
     own?.removeEventListener("abort", abort);
   }
 
-  /** Forgets all learned addresses if the cluster shows another founding, because they may now lead to hosts of the old one. */
+  /**
+   * Discards all learned addresses if the cluster reports a different `founding_id`, because they may point
+   * to the old cluster's hosts.
+   */
   noteFounding(founding_id: string | undefined): void {
     if (founding_id === undefined || (this.founding_id ?? founding_id) === founding_id) return;
     this.#options.log(
@@ -139,7 +154,10 @@ export class AddressBook implements Fallback {
     await this.#options.memory.write(undefined);
   }
 
-  /** Replaces the learned addresses. A member that has reported none keeps those that it had, unless it has moved. */
+  /**
+   * Replaces the learned addresses. A replica that reports none keeps its previous ones, unless its peer
+   * address has changed.
+   */
   async learn(founding_id: string, members: ClusterView["members"]): Promise<void> {
     const earlier = this.founding_id === founding_id ? this.#learned?.members : undefined;
     const entries = members.map(({ node_id, address, client_url, client_urls }) => {
@@ -170,7 +188,10 @@ export class AddressBook implements Fallback {
       .slice(0, LEARNED_MAX);
   }
 
-  /** Resolves as soon as a configured address serves. */
+  /**
+   * Probes the configured addresses. Returns "serves" as soon as one is healthy, "cut-off" if only unhealthy
+   * ones respond, or "silent" if none do.
+   */
   #askConfigured(): Promise<"serves" | "cut-off" | "silent"> {
     const { configured, probe } = this.#options;
     return new Promise((resolve) => {
@@ -208,7 +229,11 @@ export class AddressBook implements Fallback {
     if (state === "silent" && asked.length > 0) this.#advise(founded.map(({ url }) => url));
   }
 
-  /** @param foreign the learned addresses that show another founding */
+  /**
+   * Logs a rate-limited warning that no address is usable.
+   *
+   * @param foreign The learned addresses that now belong to a different cluster.
+   */
   #advise(foreign: readonly string[]): void {
     const message =
       foreign.length > 0

@@ -1,4 +1,7 @@
-/** Keeps the addresses that a pool has learned in a file. Each set of configured addresses has its own file, so pools can share a folder. */
+/**
+ * Persists a pool's learned addresses. Each set of configured addresses has its own file, so pools can share
+ * a directory.
+ */
 import { createHash, randomUUID } from "node:crypto";
 import { constants, mkdir, open, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -9,15 +12,15 @@ const BYTES_MAX = 64 * 1_024;
 
 const learned = z.object({
   founding_id: z.string(),
-  /** The addresses for clients, by the name and peer address of their member. */
+  /** Each replica's client URLs, keyed by its name and peer address. */
   members: z.record(z.string(), z.array(z.string()).readonly()),
 });
 export type Learned = z.output<typeof learned>;
 
 export interface AddressFile {
-  /** Resolves with undefined if there is no usable file. */
+  /** Returns the saved addresses, or undefined if the file is missing or unusable. */
   read(): Promise<Learned | undefined>;
-  /** Never rejects. With undefined, it deletes the file. */
+  /** Saves the addresses, or deletes the file if `value` is undefined. Never rejects. */
   write(value: Learned | undefined): Promise<void>;
 }
 
@@ -25,7 +28,7 @@ async function readOwn(path: string): Promise<Learned> {
   const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const stats = await file.stat();
-    // The file decides where the token goes, and other users may be able to write to its folder.
+    // This file determines where we send the token, and other users may be able to write to its directory.
     if (process.getuid !== undefined && (stats.uid !== process.getuid() || (stats.mode & 0o002) !== 0))
       throw new Error("another user can change it");
     if (!stats.isFile() || stats.size > BYTES_MAX)
@@ -36,7 +39,10 @@ async function readOwn(path: string): Promise<Learned> {
   }
 }
 
-/** Unlike `writeWhole`, this keeps neither the owner of an old file nor a link in its place. */
+/**
+ * Replaces a file atomically. Unlike `writeWhole`, it doesn't preserve the old file's owner or follow a
+ * symlink.
+ */
 async function replace(path: string, text: string): Promise<void> {
   const partial = `${path}.${randomUUID()}`;
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
@@ -57,7 +63,8 @@ export function openAddressFile(directory: string, configured: readonly string[]
   async function write(value: Learned | undefined): Promise<void> {
     try {
       if (value === undefined) return await rm(path, { force: true });
-      // Another pool may have replaced the file, or a cleaner may have deleted it.
+      // Compare with the file itself, because another pool may have replaced it or a cleanup job may have
+      // deleted it.
       const text = JSON.stringify(value);
       if (text !== JSON.stringify(await readOwn(path).catch(() => undefined))) await replace(path, text);
       is_failing = false;

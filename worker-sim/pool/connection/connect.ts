@@ -1,4 +1,4 @@
-/** Creates the client of a pool, and keeps its address book up to date. */
+/** Creates a pool's API client, and keeps its address book up to date. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { health } from "../../../src/api/cluster.ts";
 import { clusterView } from "../../../src/api/members.ts";
@@ -14,22 +14,22 @@ import { openAddressFile } from "./address-file.ts";
 import { reachabilityCheck } from "./reachability.ts";
 
 /**
- * How often a pool reads the members, how often it looks for a way back while it uses learned addresses, and how long `/health` may take.
- * Neither request wakes an idle cluster. Tests shorten the times.
+ * How often a pool fetches the membership, how often it rechecks its configured addresses after a failover,
+ * and the timeout for `/health`. These requests don't wake an idle cluster. Tests lower the values.
  */
 export const pace = { learn_ms: 20_000, review_ms: 5_000, probe_ms: 4_000 };
 
 export interface ConnectOptions {
   readonly worker_id: string;
   readonly learn_addresses?: boolean | undefined;
-  /** The folder for the file of learned addresses. */
+  /** The directory in which to save learned addresses. */
   readonly directory: string;
   readonly log: PoolLog;
-  /** Ends the learning. Without it, the learning ends with the process. */
+  /** Stops address discovery, which otherwise runs until the process exits. */
   readonly signal?: AbortSignal;
 }
 
-/** If no replica answers, the report has only a status. */
+/** The fields that we need from `/health`. `raft` is missing if no replica responded to the router. */
 const report = health.pick({ status: true, host: true }).extend({
   raft: health.shape.raft.pick({ founding_id: true }).optional(),
 });
@@ -62,13 +62,16 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
   const check = reachabilityCheck(configured, logUntilStopped);
   const pause = (ms: number): Promise<void> => sleep(ms, undefined, { signal, ref: false }).catch(() => {});
 
-  /** The founding is read first. If a restore comes between the two requests, the new hosts are then not mistaken for checked ones. */
+  /**
+   * Learns the hosts' addresses from `url`. We read `founding_id` before the membership, so that a restore
+   * between the two requests can't make the new hosts appear verified.
+   */
   async function learnAt(url: string): Promise<"learned" | "no-hosts" | undefined> {
     const seen = await probe(url);
     const { founding_id, serves } = seen ?? {};
     if (configured.includes(url)) book.noteFounding(founding_id);
     else if (founding_id !== book.founding_id) book.lost(url);
-    // A host that is cut off may have an old list of members.
+    // A partitioned host may have a stale membership list.
     if (founding_id === undefined || !serves || !book.urls.includes(url)) return undefined;
     const known = book.founding_id;
     const view = await createClient({ ...options, urls: [url] })
@@ -88,7 +91,8 @@ export async function connect(given: ClientOptions, pool: ConnectOptions): Promi
     for (let failures = 0; !signal.aborted; ) {
       let outcome: Awaited<ReturnType<typeof learnAt>>;
       for (const url of book.urls) outcome ??= await learnAt(url);
-      // On Cloudflare, each further request would be billed, and would load the replicas of an idle cluster.
+      // A cluster on Cloudflare has no hosts, so stop polling. Each request would be billed, and would load
+      // an idle cluster's replicas into memory.
       if (outcome === "no-hosts") return book.forget();
       failures = outcome === undefined ? failures + 1 : 0;
       await pause(

@@ -15,7 +15,7 @@ export interface Known {
   readonly voters: number;
 }
 
-/** Returns a function that probes the addresses when that is due, and logs a result that has changed. */
+/** Returns a function that probes the addresses if a check is due, and logs the result if it has changed. */
 export function reachabilityCheck(
   configured: readonly string[],
   log: PoolLog,
@@ -28,13 +28,14 @@ export function reachabilityCheck(
     const working = probed.filter(({ seen }) => seen !== undefined && seen.founding_id === known.founding_id);
     const reachable = working.map(({ url }) => url);
     const unreachable = known.urls.filter((url) => !reachable.includes(url));
-    // Hosts up to release 0.8.0 do not report their name, so each of their addresses counts.
+    // Hosts up to release 0.8.0 don't report their name, so we count each of their addresses as a separate
+    // host.
     const hosts = new Set(working.map(({ url, seen }) => seen?.host ?? url)).size;
     const isDependent = known.voters > 1 && hosts === 1;
     const broken = unreachable.filter((url) => configured.includes(url));
     const result = JSON.stringify([reachable, unreachable, hosts, isDependent]);
     const isNew = result !== last.result;
-    // A problem is checked again in each round, so that its repair is confirmed quickly.
+    // While there is a problem, recheck on every call, so that a fix is confirmed quickly.
     last = { subject, result, at: isDependent || broken.length > 0 ? 0 : Date.now() };
     if (!isNew) return;
     if (broken.length > 0)

@@ -11,7 +11,10 @@ function read(path: string): string {
   return token;
 }
 
-/** Shows the path only if it exists, because the user may have passed the token itself by mistake. */
+/**
+ * Explains why the token file is unusable. It includes the path only if that exists, because the user may
+ * have passed the token itself by mistake.
+ */
 function complaintAbout(path: string, error: unknown): string {
   const inside = join(path, "token");
   switch ((error as NodeJS.ErrnoException).code) {
@@ -29,8 +32,10 @@ function complaintAbout(path: string, error: unknown): string {
 }
 
 /**
- * Reads the file for each request. While it is missing or empty, as in the middle of a replacement, the last token is used.
- * @throws {SettingProblem} if there is no token at first
+ * Returns a function that rereads the token for each request. It falls back to the last token if the file is
+ * missing or empty, as can happen while it is being replaced.
+ *
+ * @throws {SettingProblem} If the initial read fails.
  */
 export function tokenFile(path: string): () => string {
   let token: string;

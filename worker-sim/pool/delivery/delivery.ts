@@ -1,6 +1,7 @@
 /**
- * Sends results, failures and releases to the cluster. A proof may have cost hours, so each request is repeated until the cluster accepts
- * or refuses it, however long there is no leader or no network. The requests name their lease, which makes them idempotent.
+ * Sends results, failures and lease releases to the cluster. A proof may have taken hours, so we retry each
+ * request until the cluster accepts or rejects it, no matter how long an outage lasts. The lease ID makes
+ * these requests idempotent.
  */
 
 import { createHash } from "node:crypto";
@@ -21,23 +22,29 @@ import { afterRefusal } from "../decisions.ts";
 import type { PoolLog } from "../../log.ts";
 import { type Finished, KEPT_MS, type Left, type Spool } from "./spool.ts";
 
-/** How long the HTTP client retries a request by itself. After each such round, the pool logs a warning and starts the request again. */
+/**
+ * How long the HTTP client retries a request internally. After each such round, we log a warning and start
+ * another.
+ */
 const ROUND_MS = 30_000;
 /** The first round of retries is shorter, so that the task's status soon shows why its result is late. It still outlasts a leader election. */
 const FIRST_ROUND_MS = 3_000;
-/** This many results that an earlier run has left on disk are sent concurrently, so that one without an answer does not block the others. */
+/**
+ * How many results left by an earlier run we send concurrently, so that one stuck delivery doesn't block the
+ * rest.
+ */
 const SPOOLED_AT_ONCE = 8;
 /** The backoff for polling a cluster that is being restored from a backup, until it has imported the lease of a finished result. */
 const KEPT_PAUSES = { first_ms: 500, max_ms: 300_000 };
 
 interface Repeating {
-  /** An abort of this signal interrupts the backoff and stops the retries. */
+  /** Aborting this signal interrupts the backoff and stops the retries. */
   readonly cancelled?: AbortSignal | undefined;
   /** Called with the error message after each failed round of retries. */
   readonly onTrouble?: ((reason: string) => void) | undefined;
 }
 
-/** Repeats `attempt` until it succeeds, is refused for good, or `signal` is aborted. */
+/** Retries `attempt` until it succeeds, the cluster permanently rejects it, or `signal` is aborted. */
 export async function untilDefinite<Answer>(
   what: string,
   log: PoolLog,
@@ -76,9 +83,11 @@ export interface Delivery {
 type Sender = Pick<Delivery, "client" | "log" | "signal">;
 
 /**
- * Uploads a result that is a file or a folder. All tries use the same idempotency key, even after a restart. Otherwise each repeat would add a
- * hold (a reference that protects an upload from deletion), and the file would stay in the store after its task is deleted.
- * @throws {ClientError}
+ * Uploads a result file or directory, and rejects with `ClientError` on failure.
+ *
+ * Retries use the same idempotency key, even after a restart. Otherwise each one would add a hold (a
+ * reference that protects an upload from deletion), and the file would stay in the store after its task is
+ * deleted.
  */
 async function uploadResult(
   { files }: Client,
@@ -125,9 +134,9 @@ export async function deliverProof(
   let tries = 0;
   async function attempt(options: { readonly signal: AbortSignal; readonly retry_for_ms: number }) {
     if (output !== undefined) {
-      // No heartbeats cover a result that an earlier run has left on disk, so the pool is not told when its task ends. To avoid useless
-      // uploads, each retry first sends a completion with a made-up file id. The cluster checks the task before the file, so it answers with a
-      // final error if the task has ended.
+      // Heartbeats don't cover results left by an earlier run, so we aren't told if their task finishes. To
+      // avoid a pointless upload, each retry first sends a completion with a dummy file ID. The cluster
+      // checks the task before the file, so it returns a permanent error if the task has finished.
       if (tries++ > 0 && repeating.cancelled === undefined) {
         const nothing = { worker_id, proof: { file_id: crypto.randomUUID() } };
         await client.workers.complete(lease_id, nothing, options).catch((error: ClientError) => {
@@ -137,7 +146,8 @@ export async function deliverProof(
       const upload = { ...options, signal: AbortSignal.any([signal, cancelled]) };
       completion.proof = { file_id: (await uploadResult(client, lease_id, output, upload)).file_id };
     }
-    // This request is not cancelled: it may itself have ended the task, and its answer brings the next lease.
+    // Don't abort this request on `cancelled`. It may be what finished the task, and its response carries the
+    // next lease.
     return client.workers.complete(
       lease_id,
       { ...completion, calculator, peak_memory_bytes, next: next?.() },
@@ -151,7 +161,8 @@ export async function deliverProof(
     };
   } catch (error) {
     signal.throwIfAborted();
-    // A restored cluster can need the result even if the task has ended in the cluster before it.
+    // Check this first, because a restored cluster may need the result even if the task had finished in the
+    // old one.
     if (
       error instanceof ClientError &&
       afterRefusal(error.code, error.founding_id === founding_id) === "keep"
@@ -170,8 +181,8 @@ export async function deliverProof(
 }
 
 /**
- * Delivers a result from the spool (the directory of undelivered results) whose lease this pool does not hold. Returns whether that has
- * completed the task. It never rejects: a result that gets no answer stays on disk for the pool's next start.
+ * Delivers a spooled result whose lease this pool doesn't hold, and returns whether that completed the task.
+ * Never rejects: a result that can't be delivered stays on disk for the pool's next run.
  */
 async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<boolean> {
   const { log, signal } = sender;
@@ -183,7 +194,7 @@ async function deliverLeft(sender: Sender, spool: Spool, result: Left): Promise<
       keep(sender, spool, result, delivered);
       return false;
     }
-    // The request never left this process, for example because no header can carry the token.
+    // The request was never sent, for example because the token isn't a valid header value.
     if (delivered.type === "refused" && !delivered.sent) throw new Error(delivered.message);
     await spool.remove(result);
     const fields = { task_id, lease_id, spooled: "yes" };
@@ -238,7 +249,8 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
   const under_way = new Set<Promise<void>>();
   const { redeliveries } = spool;
   await spool.sweep(signal);
-  // All results are recorded before the first is sent, so that the pool does not prove a task again whose result is still in this queue.
+  // Record all results before sending any, so that the pool doesn't prove a task again while its result is
+  // still queued here.
   const starts: (() => Promise<void>)[] = [];
   for await (const result of spool.left()) {
     const { promise: completed, resolve } = deferred<boolean>();
@@ -258,8 +270,9 @@ export async function deliverSpool(sender: Sender, spool: Spool): Promise<void> 
 }
 
 /**
- * Asks whether the cluster knows a lease, without sending the result, which a different cluster must not see. The request is a completion
- * under a made-up worker id. It changes nothing, and is refused with `lease-superseded` only if the lease exists.
+ * Checks whether the cluster knows a lease without sending the result, which a different cluster must not
+ * see. We send a completion with a dummy worker ID. That has no effect, and fails with `lease-superseded`
+ * only if the lease exists.
  */
 function askForLease(sender: Sender, { lease_id, task_id }: Finished): Promise<Delivered> {
   const nothing = {
@@ -282,7 +295,10 @@ function importedAt(answer: Delivered): number | undefined {
   return age_ms === undefined ? undefined : performance.now() - age_ms;
 }
 
-/** Reports a failed attempt. If the lease has ended meanwhile, the cluster refuses the report, and the pool only logs that. */
+/**
+ * Reports a failed attempt. If the lease is no longer valid, the cluster rejects the report, and we just log
+ * that.
+ */
 export async function deliverFailure(
   { client, worker_id, log, signal }: Delivery,
   lease: LeaseOffer,

@@ -1,9 +1,10 @@
 /**
- * The spool keeps each result on disk from the end of its proof until the cluster has accepted or refused it, so that a crash loses no proof.
- * Pools can share the directory without locks, because delivering a result twice does no harm.
+ * The spool stores each result on disk until the cluster accepts or rejects it, so that a crash doesn't lose
+ * a finished proof. Pools can share the directory without locks, because delivering a result twice is
+ * harmless.
  *
- *     <name>.json      the result, complete or absent. It has no input
- *     <name>.output    its file or folder, if it has one; written first
+ *     <name>.json      the result, written atomically. It doesn't include the task's input.
+ *     <name>.output    the result's file or directory, if any. It is written first.
  */
 import { createHash } from "node:crypto";
 import {
@@ -30,7 +31,10 @@ import type { PoolLog } from "../../log.ts";
 
 /** Results that no pool delivers, such as damaged ones and those for other clusters, are deleted after this time. */
 export const KEPT_MS = 30 * 24 * 3_600_000;
-/** A file of a result whose `.json` is missing counts as left over from a crash once it has not changed for this long. */
+/**
+ * A file without a matching `.json` is treated as a leftover from a crash once it has been unchanged for this
+ * long.
+ */
 const ABANDONED_MS = 600_000;
 const RETRY_MS_MAX = 30_000;
 const OWN_FILE = /^[0-9a-f]{32}\.(?:json|output|partial)$/;
@@ -46,20 +50,24 @@ const stored = z.object({
   public_inputs: z.array(z.unknown()).readonly(),
   duration_ms: z.number(),
   calculator: z.string().optional(),
-  /** Path of a result that is a file or a folder. */
+  /** The result's path, if it is a file or directory. */
   output: z.string().optional(),
 });
 export type Finished = Readonly<Omit<z.output<typeof stored>, "urls">>;
 
 export interface Left extends Finished {
-  /** The pool that wrote the result used none of this pool's cluster addresses, so the result may belong to another cluster. */
+  /**
+   * Whether the result may belong to another cluster, because the pool that wrote it had no cluster address
+   * in common with ours.
+   */
   readonly foreign: boolean;
 }
 
 export interface Kept extends Finished {
   /**
-   * Set if the cluster was restored from a backup that lacked this result's lease: the time at which that import ended, by `performance.now()`.
-   * An idle pool postpones its exit for a while after that, because it could deliver the result if it got the task again.
+   * When the cluster finished importing a backup that didn't contain this result's lease, as a
+   * `performance.now()` timestamp. An idle pool delays its exit for a while after that, in case it receives
+   * the task again.
    */
   readonly imported_at?: number | undefined;
 }
@@ -67,7 +75,7 @@ export interface Kept extends Finished {
 /** The delivery of a result from disk. Either an earlier run left the result, or this run kept it while the cluster was being restored. */
 export interface Redelivery {
   readonly result: Left;
-  /** Resolves when the delivery has ended, with true if it has completed the task. */
+  /** Resolves to whether the delivery completed the task. */
   readonly completed: Promise<boolean>;
 }
 
@@ -80,28 +88,35 @@ export interface Spool {
   /** Whether a result that was passed to `put` is on disk now. It is false while the write is being retried. */
   isWritten(result: Finished): boolean;
   /**
-   * The results whose lease the cluster does not know since it was restored from a backup, by task id. If the pool gets such a task again, it
-   * delivers this result instead of proving.
+   * Results whose lease is unknown to a restored cluster, by task ID. If the pool receives such a task again,
+   * it delivers this result instead of proving it again.
    */
   readonly kept: Map<string, Kept>;
   /**
-   * The deliveries of results from disk that are in progress, by task id. If the pool gets such a task again, it waits for that delivery
-   * instead of proving.
+   * In-flight deliveries of spooled results, by task ID. If the pool receives such a task again, it waits for
+   * that delivery instead of proving it again.
    */
   readonly redeliveries: Map<string, Redelivery>;
-  /** Retries all failed writes at once. The pool calls it at shutdown, because it could otherwise exit during their backoff. */
+  /**
+   * Retries all failed writes immediately. The pool calls this at shutdown, because it could otherwise exit
+   * during their backoff.
+   */
   retryNow(): void;
   remove(result: Finished): Promise<void>;
   /** Yields the undelivered results that are on disk now, oldest first. */
   left(): AsyncIterable<Left>;
   removeOld(): Promise<void>;
-  /** Removes the files that a crash left half written. It runs at once, and repeats until `signal` is aborted. */
+  /** Removes partial files left by a crash, immediately and then periodically until `signal` is aborted. */
   sweep(signal: AbortSignal): Promise<void>;
 }
 
-/** @param urls the addresses of the cluster */
+/**
+ * Opens the spool in `directory`. The cluster's `urls` are saved with each result, so that we can recognize
+ * results that may belong to another cluster.
+ */
 export function openSpool(directory: string, urls: readonly string[], log: PoolLog): Spool {
-  // The file name is a hash of the lease id, because the id is secret, and comes from the network, so it is not safe as a path.
+  // Hash the lease ID for the file name. The ID is secret, and it comes from the network, so it isn't safe to
+  // use in a path.
   const pathOf = ({ lease_id }: Finished, ending: "json" | "output" | "partial"): string =>
     join(directory, `${createHash("sha256").update(lease_id).digest("hex").slice(0, 32)}.${ending}`);
   let failing = false;
@@ -140,7 +155,7 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
     const [partial, output] = [pathOf(given, "partial"), pathOf(given, "output")];
     const result = given.output === undefined ? given : { ...given, output };
     try {
-      // An existing directory keeps its mode: SPOOL_DIR may be one that others use too.
+      // Don't change the permissions of an existing directory, because SPOOL_DIR may be shared.
       await mkdir(directory, { recursive: true, mode: 0o700 });
       if (given.output !== undefined) await preserve(given.output, output);
       await writeFile(partial, encodeBody({ urls, ...result }), { mode: 0o600 });
@@ -227,11 +242,14 @@ export function openSpool(directory: string, urls: readonly string[], log: PoolL
   };
 }
 
-/** Makes a durable copy of a file or a folder. It uses hard links where it can, because they need no disk space. */
+/**
+ * Makes a durable copy of a file or directory. It uses hard links where possible, because they take no extra
+ * space.
+ */
 async function preserve(from: string, to: string): Promise<void> {
   if (!(await stat(from)).isDirectory()) {
-    // A hard link shares the modification time of its file. The file is touched first, so that `removeAbandoned` does not take the new link for
-    // an old leftover and delete it.
+    // A hard link shares the original's modification time. Touch the file first, so that `removeAbandoned`
+    // doesn't mistake the new link for an old leftover.
     await utimes(from, new Date(), new Date())
       .then(() => link(from, to))
       .catch(() => copyFile(from, to));
@@ -247,8 +265,8 @@ async function preserve(from: string, to: string): Promise<void> {
       continue;
     }
     await link(source, target).catch(() => copyFile(source, target));
-    // The top folder is touched after each file, because `removeAbandoned` deletes it if its modification time is old, and a change in a
-    // subfolder does not update that time.
+    // Touch the top directory after each file, so that `removeAbandoned` doesn't delete it. Writes to
+    // subdirectories don't update its modification time.
     await utimes(to, new Date(), new Date());
     await flush(target);
   }

@@ -10,12 +10,15 @@ const ADVICE = "Restart the pool with the right program, or register this one.";
 
 export class CircuitPauses {
   readonly #pauses = new Map<string, { reason: string; until: number; count: number }>();
-  /** The circuits that the pool is about to drop. Their leases are given back like those of a paused circuit, but they are no problem to report. */
+  /**
+   * The circuits that the pool is about to evict. Their leases are released as for a paused circuit, but they
+   * aren't reported as a problem.
+   */
   readonly withdrawn = new Set<string>();
 
   /**
-   * Pauses a circuit whose prover runs the wrong program. Calls during a pause are ignored, because proofs that were already under way fail
-   * for the same reason, and must not lengthen the backoff.
+   * Pauses a circuit whose prover runs the wrong program. Calls during a pause are ignored, because proofs
+   * that were already running fail for the same reason and shouldn't extend the backoff.
    */
   begin(circuit: string, reason: string): void {
     if (this.#isPaused(circuit)) return;

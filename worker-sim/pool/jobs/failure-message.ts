@@ -1,17 +1,25 @@
-/** Prepares a prover's error message for the log and the cluster. It redacts the task's secret input, and shortens the text. */
+/**
+ * Prepares a prover's error message for the log and the cluster, by redacting the task's private input and
+ * truncating the text.
+ */
 import { parseExactJson } from "../../../src/api/json-file.ts";
 import { ExactNumber } from "../../../src/proofs/exact-numbers.ts";
 import { shortened } from "../../../src/state-machine/shortened.ts";
 
-/** The message is shortened to this length here, because clusters of older releases cut off the end of a longer one. */
+/**
+ * We truncate messages to this length ourselves, because older clusters would drop the end of a longer one.
+ */
 const MESSAGE_LENGTH_MAX = 950;
 const SEARCHED_LENGTH_MAX = 8_000;
-/** Shorter values are not redacted, because they appear in any text by chance. */
+/** Values shorter than this aren't redacted, because they would often match by coincidence. */
 const SECRET_LENGTH_MIN = 8;
-/** A longer input value is searched for in substrings of this length, because an error message may quote only a part of it. */
+/** We match long values in substrings of this length, because an error message may quote only part of one. */
 const PIECE_LENGTH = 16;
 
-/** Returns the shortened message with each value of the task's secret input replaced by `[input]`. Parsers often quote their input in errors. */
+/**
+ * Replaces each value of the task's input with `[input]`, and truncates the message. Parsers often quote
+ * their input in errors.
+ */
 export function failureMessage(message: string, input: object, input_json?: string): string {
   const text = shortened(message, SEARCHED_LENGTH_MAX);
   const places = new Map<string, number[]>();

@@ -1,4 +1,7 @@
-/** Takes each job from its downloads to the start of its proof, which needs a slot, memory, room on the disk and the cluster's consent. */
+/**
+ * Decides when each job may start its proof. After its downloads, a job needs a slot, memory, disk space and
+ * the cluster's permission.
+ */
 
 import type { Workspace, Workspaces } from "../../artifacts/workspaces.ts";
 import { ProverError } from "../../failures/prover-error.ts";
@@ -9,21 +12,27 @@ import type { Job, Jobs } from "./jobs.ts";
 import { type Demand, type Machine, NO_DEMAND, type Reservation } from "../../machine/admission-control.ts";
 
 /**
- * With an older cluster, a task is released if the limit `MAX_PROOFS` delays its proof for longer than this. Such a cluster cannot tell waiting
- * tasks from running ones, so it would not move the task to an idle machine, and already counts the task's time limit.
+ * With an older cluster, we release a task if `MAX_PROOFS` delays it for longer than this. Such a cluster
+ * can't tell waiting tasks from running ones, so it wouldn't move the task to an idle machine, and the task's
+ * time limit is already running.
  */
 const AT_CAPACITY_MS = 2_000;
-/** At most this many downloads wait for a server that is down. Further ones fail at once, and the cluster retries their tasks later. */
+/**
+ * The maximum number of downloads that may wait for a failing server. Any others fail immediately, and the
+ * cluster retries their tasks later.
+ */
 const STALLED_MAX = 16;
 
 export interface JobAdmission {
   turnOf(job: Job): Turn & Pick<Reservation, "fallBack">;
-  /** Frees the room that the job has had on the disk. */
+  /** Releases the job's disk space reservation. */
   closeWorkspace(job: Job): void;
   readonly free_slots: number;
   /** The number of jobs whose download is stalled because the file's server is failing. */
   readonly stalled: number;
-  /** Whether a task was released because of `MAX_PROOFS`, and no proof could start since. */
+  /**
+   * Whether a task was released because of `MAX_PROOFS`, and the machine has been at that limit ever since.
+   */
   readonly is_at_capacity: boolean;
 }
 
@@ -43,7 +52,7 @@ export interface JobAdmissionOptions {
 
 export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: Job) => void): JobAdmission {
   const { delivery, jobs, threads, machine, memoryOf, knowsPhases, report } = options;
-  /** The jobs that have a slot, until their provers have ended. */
+  /** The jobs that currently hold a proving slot. */
   const in_slot = new Set<Job>();
   /** The working directory of each job, and the manager of all such directories. A job keeps its directory until its result is delivered. */
   const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
@@ -139,8 +148,8 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
           report();
           await until(job, () => job.reported?.phase === "proving");
         } else if (load_allowance_ms !== undefined) {
-          // A heartbeat tells the cluster that the prover loads a proving key first. Otherwise the load would count in the circuit's average
-          // proving time.
+          // Tell the cluster that the prover has to load its key first. Otherwise the load would count toward
+          // the circuit's average proving time.
           report();
         }
         job.abort.signal.throwIfAborted();
@@ -154,8 +163,8 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
       stalled(reason, by) {
         jobs.note(job, reason);
         stalled_once ||= by !== undefined;
-        // The job stays marked as stalled until its downloads end. Its server may fail again, and each change of the mark changes the number of
-        // leases that the pool may hold, for which the worker must register again.
+        // Keep the job marked as stalled until its downloads finish. Its server may fail again, and every
+        // change of this flag alters the worker's lease limit, which requires a new registration.
         if (job.stalled === "server") return;
         if (by === "server" && stalled() >= STALLED_MAX)
           throw new ProverError("files-missing", reason ?? "", { fault: "transient" });

@@ -1,4 +1,4 @@
-/** Handles the end of a job's proof: stores and delivers its result and acts on the cluster's answer, or reports its failure. */
+/** Handles a finished job, by either storing and delivering its result or reporting its failure. */
 
 import { once } from "node:events";
 import type { LeaseOffer, PullRequest } from "../../../src/api/workers.ts";
@@ -22,9 +22,9 @@ export interface JobOutcomes {
   deliver(job: Job, finished: Finished): Promise<void>;
   awaitRedelivery(job: Job, redelivery: Redelivery): Promise<void>;
   reportFailure(job: Job, error: ProverError): Promise<void>;
-  /** Whether the job has a result, and that result is on the disk. */
+  /** Whether the job's result has been written to disk. */
   isSpooled(job: Job): boolean;
-  /** How many tasks each slot should prefetch, by the last proofs. */
+  /** How many tasks each slot should prefetch, based on recent proving times. */
   readonly depth: number;
 }
 
@@ -36,7 +36,10 @@ export interface JobOutcomesOptions
   readonly prefetch: () => number;
   readonly spool: Spool | undefined;
   readonly pauses: CircuitPauses;
-  /** Called when the cluster reports a completion as a duplicate. The answer to the first one was lost, and may have contained a new lease. */
+  /**
+   * Called when the cluster reports a completion as a duplicate. That means the first response was lost, and
+   * it may have contained a new lease.
+   */
   readonly onLostAnswer: () => void;
   /**
    * Checks the machine after a fault, and withdraws the circuits that it cannot prove. It is awaited before the failure is reported, so that a
@@ -46,7 +49,10 @@ export interface JobOutcomesOptions
   readonly metrics: PoolMetrics;
 }
 
-/** The parts of the runner that a delivery uses, because its answer can bring the next lease. */
+/**
+ * The parts of the job runner that a delivery needs, because a completion's response can include the next
+ * lease.
+ */
 interface Runner {
   readonly progress: Progress;
   wanted(ending: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
@@ -93,7 +99,10 @@ export function createJobOutcomes(
     return finished;
   }
 
-  /** Sends a result to the cluster, and acts on the answer. The result may have been proved under an earlier lease of the same task. */
+  /**
+   * Sends a result to the cluster and handles the response. The result may have been proved under an earlier
+   * lease of the same task.
+   */
   async function deliver(job: Job, finished: Finished): Promise<void> {
     const { lease, founding_id } = job;
     const { task_id, lease_id } = lease;
@@ -131,7 +140,7 @@ export function createJobOutcomes(
       await job.proved?.onVerdict?.(true);
       const late = answer.accepted_late === true ? "yes" : undefined;
       log("completed", { task_id, lease_id, delivery_ms: Date.now() - proved_at, late });
-      // The finished job is removed first, because the leases in the answer need its share of the pool's limit on leases.
+      // Remove the finished job first, so that the leases in the response fit within the worker's limit.
       jobs.remove(job);
       take(answer.leases);
       return;
@@ -177,8 +186,8 @@ export function createJobOutcomes(
     const logged = options.unsealing.logs_errors ? text : message;
     log("failed", { task_id, lease_id, code, cause, error: logged, output: output_file }, "error");
     metrics.ended("failed");
-    // The prover runs a different program than the registered one, so its circuit is paused. Running proofs are not stopped: they fail at once
-    // anyway, and stopping one would restart the prover's process.
+    // Pause the circuit if its prover runs the wrong program. Leave running proofs alone, because they will
+    // fail immediately anyway, and stopping one would restart the prover's process.
     if (code === "other-program") await pauseCircuit(lease.circuit, error.message, false);
     if (cause === "machine") await options.onMachineFault();
     await deliverFailure(delivery, lease, {

@@ -27,8 +27,8 @@ import { type Listing, reportPhases } from "./phases.ts";
 import { Progress } from "./progress.ts";
 
 /**
- * A stop signal for a whole service can kill the prover before the pool gets it. The pool waits this long for its own signal before it reports
- * the prover's death as a failure.
+ * When a service manager signals all of our processes, the prover may die before the pool receives the
+ * signal. So we wait this long for our own signal before reporting the prover's death as a failure.
  */
 const SIGNAL_MS = 1_000;
 
@@ -40,26 +40,32 @@ export interface JobRunner {
   take(leases: readonly LeaseOffer[]): number;
   /** Returns the held leases with their status and progress, as a heartbeat lists them. */
   listing(): Listing;
-  /** Applies the cluster's answer to a heartbeat, for example by stopping cancelled proofs. `listing` is what that heartbeat has sent. */
+  /**
+   * Applies a heartbeat response, for example by stopping canceled proofs. `listing` is what that heartbeat
+   * sent.
+   */
   follow(answer: HeartbeatAnswer, listing: Listing): void;
-  /** Returns how many leases to ask for. `ending` is the number of held leases that the same request ends. */
+  /**
+   * Returns how many leases to request. `ending` is the number of held leases that the same request
+   * completes.
+   */
   wanted(ending?: number): Pick<PullRequest, "change_ms"> & { readonly max: number };
   /** The number of leases whose download is stalled because the file's server is failing. */
   readonly stalled: number;
   /** How many tasks each slot should prefetch. */
   readonly depth: number;
-  /** Takes no new leases from now on, and gives back those that wait. */
+  /** Stops accepting new leases, and releases those whose proof hasn't started. */
   close(): void;
-  /** Stops the proofs under way, and gives their leases back. */
+  /** Aborts the running proofs and releases their leases. */
   abandon(): void;
-  /** Resolves when all proofs and requests under way have ended. */
+  /** Resolves once all running proofs and in-flight requests have finished. */
   finished(): Promise<void>;
 }
 
 export interface JobRunnerOptions extends JobAdmissionOptions, JobOutcomesOptions {
   /** Whether the pool is shutting down. */
   readonly isEnding: () => boolean;
-  /** Called with an unexpected error, after which the pool must end. */
+  /** Called with an unexpected error that is fatal to the pool. */
   readonly onError: (error: unknown) => void;
 }
 
@@ -128,7 +134,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
       return proved;
     } catch (cause) {
       jobs.move(job, "reporting");
-      // Any other exception, such as a full disk, becomes a failure of this task, so that it does not end the pool and its other proofs.
+      // Report any other exception, such as a full disk, as a failure of this task, so that it doesn't take
+      // down the pool and its other proofs.
       return cause instanceof ProverError
         ? cause
         : new ProverError("prover-crashed", String(cause), { cause });
@@ -217,8 +224,8 @@ export function createJobRunner(options: JobRunnerOptions): JobRunner {
         const verdict = afterDirective(directive, job.founding_id === founding_id);
         if (verdict === "drop") job.cancel.abort();
         if (verdict === "go-on" || hasEnded(job) || job.abort.signal.aborted) continue;
-        // `missing` lists this worker's leases that the pool has not reported, for example because a pull's answer was lost. If one is for the
-        // same task, the running proof continues under it.
+        // `missing` lists leases that this worker owns but didn't report, for example because a pull's
+        // response was lost. If one is for the same task, the running proof continues under it.
         const newer = missing.find((id) => id.startsWith(`${task_id}.`) && !jobs.knows(id));
         if (newer !== undefined && jobs.continueUnder({ ...job.lease, lease_id: newer })) continue;
         log("told to stop", { task_id, lease_id, directive });

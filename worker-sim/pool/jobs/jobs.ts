@@ -1,6 +1,6 @@
 /**
- * The jobs of a pool: one for each lease that it holds, in the order in which they get a slot. The ids of the last finished leases are
- * remembered too, because a late answer can contain such a lease again, and it must not be proved twice.
+ * Tracks a worker's jobs, one per lease, in the order in which they will get a slot. It also remembers
+ * recently finished leases, so that a task isn't proved twice if a delayed response contains its lease again.
  */
 import type { LeaseOffer } from "../../../src/api/workers.ts";
 import { deferred } from "../../../src/client/deferred.ts";
@@ -9,13 +9,16 @@ import type { LeasePhase } from "../../../src/state-machine/records.ts";
 import type { Proved } from "../../contract/prover.ts";
 import { FRESH_MS } from "../decisions.ts";
 
-/** The states that may follow each state of a job. A job that is aborted ends in `reporting`, but reports nothing. */
+/** The allowed state transitions. An aborted job also ends up in `reporting`, although it reports nothing. */
 const NEXT_STATES = {
   /** The prover downloads the task's files. A job whose result exists from an earlier lease goes straight to `delivering`. */
   fetching: ["waiting", "delivering", "reporting"],
   /** The job waits for a free proving slot, and then for enough memory and disk space. */
   waiting: ["starting", "reporting"],
-  /** The job has its slot. If the cluster may have revoked the lease meanwhile, the job waits until a heartbeat's answer confirms it. */
+  /**
+   * The job has a slot. If the cluster may have revoked the lease in the meantime, the job waits for a
+   * heartbeat response to confirm it.
+   */
   starting: ["proving", "reporting"],
   proving: ["delivering", "reporting"],
   /** The result exists, and is being sent to the cluster. The job can still fail if the result cannot be encrypted for a sealed task. */
@@ -27,17 +30,17 @@ export type JobState = keyof typeof NEXT_STATES;
 
 export interface Job {
   lease: Lease;
-  /** When the pool received the lease, by `performance.now()`. */
+  /** When the pool received the lease, as a `performance.now()` timestamp. */
   readonly received_at: number;
-  /** Identifies the cluster that last confirmed the lease. A restored cluster has another id. */
+  /** Identifies the cluster that last confirmed the lease. The ID changes when a cluster is restored. */
   founding_id: string | undefined;
-  /** Only {@link Jobs.move} changes it. */
+  /** Use {@link Jobs.move} to change the state. */
   readonly state: JobState;
   /** Set while a download is stalled: by a failing server (`server`), or by a lack of disk space (`room`). */
   stalled?: "server" | "room" | undefined;
-  /** Says why the job makes no progress. Only {@link Jobs.note} changes it. */
+  /** Explains why the job isn't making progress. Use {@link Jobs.note} to change it. */
   readonly note?: string | undefined;
-  /** The status (such as `waiting` or `proving`) and the note that the pool sent for this job in the last heartbeat that was answered. */
+  /** The phase and note that we sent for this job in the last successful heartbeat. */
   reported?: { readonly phase: LeasePhase | undefined; readonly note: string | undefined };
   /** Set once a heartbeat has listed the job as waiting. From then on, the cluster may have given its task to another worker. */
   reported_waiting?: boolean;
@@ -48,15 +51,15 @@ export interface Job {
   placeless?: boolean;
   /** Set if the job is urgent and has reserved a free proving slot, so that no later task takes that slot during the job's downloads. */
   keeps_slot: boolean;
-  /** The time that its downloads took. */
+  /** How long the job's downloads took. */
   fetch_ms?: number;
-  /** When the proof began, by `performance.now()`. */
+  /** When the proof started, as a `performance.now()` timestamp. */
   proving_since?: number;
   /** Set if the prover must load a proving key first. The job's time limit is extended by this much. */
   load_allowance_ms?: number | undefined;
   /** The prover's measurements, such as peak memory, and its callback for whether the cluster has accepted the proof. */
   proved?: Pick<Proved, "measured" | "onVerdict">;
-  /** Share of the proof that is done, if the prover reports it. */
+  /** The proof's progress from 0 to 1, if the prover reports it. */
   share?: number;
   /** Stops downloads and the proof. */
   readonly abort: AbortController;
@@ -67,9 +70,9 @@ export interface Job {
 const FINISHED_KEPT = 1_000;
 
 export class Jobs {
-  /** The number of leases that the worker has registered to hold, for running and for prefetched tasks. */
+  /** The worker's registered lease limit, which covers both running and prefetched tasks. */
   places: number;
-  /** Identifies the cluster that answered the last heartbeat. */
+  /** Identifies the cluster that responded to the last heartbeat. */
   founding_id: string | undefined;
   readonly #jobs = new Map<string, Job>();
   readonly #finished = new Set<string>();
@@ -100,7 +103,10 @@ export class Jobs {
     return this.#jobs.has(lease_id) || this.#finished.has(lease_id);
   }
 
-  /** Creates the job for a lease, ahead of the job that `ahead_of` names or else last. Returns undefined if the pool may hold no more leases. */
+  /**
+   * Creates a job for a lease, and queues it last unless the lease specifies `ahead_of`. Returns undefined if
+   * the worker is at its lease limit.
+   */
   add(lease: LeaseOffer): Job | undefined {
     if (this.free <= 0) return undefined;
     const job: Job = {
@@ -113,7 +119,8 @@ export class Jobs {
       cancel: new AbortController(),
     };
     this.#jobs.set(lease.lease_id, job);
-    // The job that this one was to pass is gone, because the answer was slow or its start was refused. The new one takes its place.
+    // The job that this one should overtake may already be gone, because the response was slow or the cluster
+    // didn't let that job start. In that case, the new job goes ahead of all waiting jobs.
     const replaces = this.#finished.has(lease.ahead_of ?? "");
     const first = replaces ? this.all.find(({ state }) => state === "waiting") : undefined;
     this.putAhead(job, first?.lease.lease_id ?? lease.ahead_of);
@@ -121,7 +128,7 @@ export class Jobs {
     return job;
   }
 
-  /** Moves a job ahead of the job that has this lease, if that one is before it. */
+  /** Moves `job` ahead of the job with the given lease, unless it is already ahead. */
   putAhead(job: Job, lease_id: string | undefined): void {
     const other = this.#jobs.get(lease_id ?? "");
     if (other === undefined) return;
@@ -132,7 +139,10 @@ export class Jobs {
     }
   }
 
-  /** @throws if the table of states does not allow this step, which is a defect of the pool */
+  /**
+   * Changes a job's state. Throws if `NEXT_STATES` doesn't allow the transition, which indicates a bug in the
+   * pool.
+   */
   move(job: Job, state: JobState): void {
     if (job.state === state) return;
     const allowed: readonly JobState[] = NEXT_STATES[job.state];
@@ -149,9 +159,10 @@ export class Jobs {
   }
 
   /**
-   * Call it when the cluster has revoked the lease of a job that was about to start, which it does in favour of a more urgent task. The free
-   * proving slot is then reserved for the next lease that arrives, for up to a second.
-   * @param arrived a job whose lease has arrived in the meantime. If there is one, it gets the slot
+   * Reserves a free proving slot for the next lease, for up to a second. Call it when the cluster revokes the
+   * lease of a job that was about to start, which it does to make way for a more urgent task.
+   *
+   * @param arrived A job that has arrived in the meantime, if any. It gets the slot instead.
    */
   refused(arrived: Job | undefined): void {
     this.#stopAwaiting();
@@ -185,7 +196,8 @@ export class Jobs {
         task_id === lease.task_id && !abort.signal.aborted && state !== "reporting",
     );
     if (job === undefined) return false;
-    // Attempt numbers compare only within one cluster, because a restored cluster continues from the number in its backup.
+    // Attempt numbers are only comparable within one cluster, because a restored cluster resumes counting
+    // from its backup.
     const older = lease.attempt < job.lease.attempt && job.founding_id === this.founding_id;
     const proving_ms = job.state === "proving" ? performance.now() - (job.proving_since ?? 0) : -1;
     if (older || proving_ms >= (lease.max_runtime_ms ?? Infinity) + (job.load_allowance_ms ?? 0))

@@ -11,7 +11,7 @@ import { FRESH_MS } from "../decisions.ts";
 import type { Job, Jobs } from "./jobs.ts";
 import type { Progress } from "./progress.ts";
 
-/** This long after a job has changed, the pool checks whether the last heartbeat still describes its jobs correctly. */
+/** How long after a job changes we check whether the last heartbeat is out of date. */
 const LOOK_MS = FRESH_MS / 4;
 
 export type Listing = HeartbeatRequest["leases"];
@@ -26,7 +26,7 @@ export interface PhasesOptions {
   readonly signal: AbortSignal;
 }
 
-/** Returns the function that lists the leases for a heartbeat. */
+/** Starts reporting phase changes, and returns a function that builds a heartbeat's list of leases. */
 export function reportPhases({ jobs, progress, freeSlots, report, signal }: PhasesOptions): () => Listing {
   function phases(): readonly (readonly [Job, LeasePhase])[] {
     let free = freeSlots();
@@ -42,8 +42,8 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
   }
 
   /**
-   * The jobs whose phase (such as `waiting` or `proving`) or note has changed since the last answered heartbeat, and when each change is due
-   * for an extra heartbeat.
+   * The jobs whose phase or note has changed since the last successful heartbeat, and when each change is due
+   * to be reported.
    */
   let unreported = new Map<
     Job,
@@ -68,7 +68,7 @@ export function reportPhases({ jobs, progress, freeSlots, report, signal }: Phas
       const seen = before.get(job);
       const { since, due } = seen?.phase === phase ? seen : { since: now, due: now + FRESH_MS - LOOK_MS };
       is_due ||= due <= now;
-      // While the cluster does not answer, the reports back off exponentially.
+      // Back off exponentially while the cluster isn't responding.
       const entry = { phase, since, due: due <= now ? now + (now - since) : due };
       unreported.set(job, entry);
       lookBy(entry.due);

@@ -14,7 +14,10 @@ export class Progress {
     this.#typical_ms.set(circuit, before + WEIGHT_OF_LATEST * (duration_ms - before));
   }
 
-  /** Returns the progress from 0 to 1 in hundredths, or undefined before the first proof of a circuit. */
+  /**
+   * Returns the progress from 0 to 1, rounded to two decimals. Returns undefined until the circuit's first
+   * proof has finished.
+   */
   of(circuit: string, running_ms: number): number | undefined {
     const typical_ms = this.#typical_ms.get(circuit);
     if (typical_ms === undefined) return undefined;

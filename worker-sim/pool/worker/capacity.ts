@@ -19,12 +19,16 @@ export interface Capacity {
   slots(): number;
   /** Returns the number of leases that may wait for a slot. */
   prefetch(): number;
-  /** Returns the total. Each download whose server is down adds one, so that it doesn't block other tasks. */
+  /**
+   * Returns the total lease limit. Each download whose server is down raises it by one, so that it doesn't
+   * block other tasks.
+   */
   maxLeases(): number;
 }
 
 /**
- * The job runner depends on the capacity in turn, so `runner` isn't called until the worker has registered.
+ * `runner` is a getter because the job runner and the capacity depend on each other. It isn't called until
+ * the worker has registered.
  */
 export function createCapacity(
   options: PoolWorkerOptions,

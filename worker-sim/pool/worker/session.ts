@@ -15,19 +15,23 @@ import { systemCapabilities } from "../../../src/proofs/systems/index.ts";
 import { LEASE_PERIODS_UNTIL_DEAD } from "../../../src/state-machine/records.ts";
 import type { PoolLog } from "../../log.ts";
 
-/** The first failed registrations are not logged, because a cluster that starts together with its pool needs a few seconds. */
+/**
+ * How many failed registrations to ignore before logging, because a cluster that starts together with its
+ * pool needs a few seconds.
+ */
 const SILENT_FAILURES = 5;
 const HEARTBEAT_RETRY_MS = 500;
 /**
- * While the cluster refuses a circuit, the worker registers again with exponential backoff, because each registration wakes an idle cluster.
- * If the cluster has accepted that circuit before, the interval is at most this many lease periods.
+ * While the cluster rejects a circuit, the worker keeps re-registering, with exponential backoff because each
+ * registration wakes an idle cluster. If the circuit was accepted earlier, the backoff is capped at this many
+ * lease periods.
  */
 const AGAIN_PERIODS_MAX = 4;
 
-/** No cluster grants this lease. */
+/** A dummy lease ID that no cluster ever grants. */
 const NO_LEASE = "00000000-0000-0000-0000-000000000000.1";
 
-/** The coordinator refuses this pool. The message is one sentence. */
+/** Thrown when the cluster rejects this pool. The message is suitable for showing to the user. */
 export class PoolRefused extends Error {
   override readonly name = "PoolRefused";
 }
@@ -54,7 +58,7 @@ export interface Session {
   announce(): Promise<void>;
   /** Sends a heartbeat if the held leases may have expired, so that the cluster renews them. Returns false if they remain unconfirmed. */
   confirmLeases(): Promise<boolean>;
-  /** Sends a heartbeat now, unless the server has asked for a pause. */
+  /** Sends a heartbeat now, unless the server has told us to back off. */
   report(): Promise<void>;
   /** Sends heartbeats until `signal` is aborted. */
   sendHeartbeats(): Promise<void>;
@@ -76,7 +80,7 @@ export interface SessionOptions {
   readonly onHeartbeat: (answer: HeartbeatAnswer, listing: HeartbeatRequest["leases"]) => void;
   /** Returns false while the pool drains and holds no lease, because it must not register again then. */
   readonly mayRegister: () => boolean;
-  /** Whether no heartbeat is needed now. */
+  /** Whether the periodic heartbeat can be skipped right now. */
   readonly skipsHeartbeat: () => boolean;
 }
 
@@ -87,7 +91,7 @@ export function createSession(options: SessionOptions): Session {
   let heartbeat_interval_ms = 0;
   let lease_ms = 0;
   let confirmed_at = 0;
-  /** The end of the pause that the server has asked for with `Retry-After`. Retries and extra heartbeats wait for it. */
+  /** When the server's last `Retry-After` expires. Retries and extra heartbeats wait until then. */
   let quiet_until = 0;
   /** Limits how often failed heartbeats are logged. They are retried twice a second, which would flood the log during an outage. */
   let failure_logged_at = -Infinity;
@@ -98,7 +102,7 @@ export function createSession(options: SessionOptions): Session {
    * accepts the circuit after it has imported its backup.
    */
   let again: { readonly at: number; readonly since: number } | undefined;
-  /** The founding of the cluster that has last accepted this process. A restored cluster has another one. */
+  /** Identifies the cluster that last accepted this process. The ID changes when a cluster is restored. */
   let founding_id: string | undefined;
   let registering: Promise<Registered | undefined> | undefined;
   let sending: Promise<boolean> | undefined;
@@ -133,7 +137,8 @@ export function createSession(options: SessionOptions): Session {
           lease_ms,
           circuits: circuits.join(","),
         });
-        // The pool reports its token's limit once, where it knows which circuits its settings name.
+        // Don't warn here if the token excludes the circuits. `followCircuits` logs that once, and knows
+        // which circuits are configured.
         const is_limited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
         if (circuits.length === 0 && offer.circuits.length > 0 && !is_limited) {
           // The cluster's own warning is preferred, because the pool cannot tell whether the circuit is unregistered or has another key there.
@@ -153,8 +158,8 @@ export function createSession(options: SessionOptions): Session {
       } catch (error) {
         if (signal.aborted) return undefined;
         if (!(error instanceof ClientError)) throw error;
-        // A refusal does not end the pool while it has proofs to finish. Neither does a 401 after an earlier success, because the token file
-        // can be replaced.
+        // A rejection isn't fatal while there are proofs to finish. Neither is a 401 after an earlier
+        // success, because the token file may still be updated.
         const waits = options.holdsLeases() || (lease_ms > 0 && error.status === 401);
         if (isRefusal(error) && !waits) {
           const advice = hasCode(error, "unauthorized", "role-not-allowed") ? ` ${TOKEN_ADVICE}` : "";
@@ -182,11 +187,14 @@ export function createSession(options: SessionOptions): Session {
   }
 
   /**
-   * Acts on a cluster that knows another process under this worker id. If that cluster has never accepted this process, it has the other
-   * one from a backup, so this process registers again. If the cluster does not answer, the next heartbeat decides.
+   * Handles `boot-superseded`, which means that the cluster has a different process registered under this
+   * worker ID. If the cluster has been restored since it last accepted us, that registration came from the
+   * backup, so we register again. Otherwise we have been replaced, and throw. If the cluster doesn't respond,
+   * the next heartbeat tries again.
    */
   async function reclaimAfterRestore(): Promise<void> {
-    // The refusal of an unknown lease names the founding, changes nothing, and is open to every prover's token.
+    // To learn the cluster's `founding_id`, complete a nonexistent lease. The error includes that ID, and the
+    // request is harmless and allowed for any prover token.
     const refusal = await client.workers
       .complete(NO_LEASE, { worker_id, proof: {} }, { signal, retry_for_ms: 0 })
       .catch((error: unknown) => error);
@@ -267,7 +275,8 @@ export function createSession(options: SessionOptions): Session {
       while (!signal.aborted) {
         if (failures.length > 0) throw failures[0];
         const asksAgain = again !== undefined && Date.now() >= again.at && registering === undefined;
-        // The registration is not awaited, because it retries until it gets an answer, and the leases need their heartbeats meanwhile.
+        // Don't await the registration. It retries until it gets a response, and the leases still need
+        // heartbeats in the meantime.
         if (asksAgain && options.mayRegister()) register().catch((error) => failures.push(error));
         const answered = options.skipsHeartbeat() || (await beat());
         const wait_ms = answered
