@@ -380,8 +380,8 @@ export class Leadership<Command> {
   }
 
   /**
-   * Whether the peer needs a heartbeat to learn the new commit index, because no append is coming to carry it
-   * or a read is waiting for it.
+   * Whether the peer has entries that it doesn't know are committed, and needs a heartbeat to tell it. That
+   * is the case if no append is coming to carry the commit index, or if a read is waiting for it.
    */
   #hasCommitNews({ matched, commitSent, hasWaitingReads }: PeerProgress): boolean {
     const { log } = this.#context;

@@ -20,7 +20,7 @@ export class PeerProgress {
   /** The index of the next entry to send. */
   next: LogIndex;
 
-  /** When the peer last responded. Initialized to the time of the leader's election. */
+  /** When the peer last responded. Initialized to the time at which the leader started tracking it. */
   respondedAt: Millis;
   /** When the last message was sent. */
   contactedAt: Millis;

@@ -28,7 +28,7 @@ const REPLAY_BYTES = 1024 * 1024;
 export interface ApplyEvents {
   /** Called with the outcome of each command, whether it was applied or skipped. */
   readonly onOutcome: (applied: Applied) => void;
-  /** Called after each entry, including skipped ones. */
+  /** Called after each entry, including skipped ones, once the state reflects it. */
   readonly onApplied: (entry: LogEntry) => void;
   /** Called after `onApplied` if the entry was skipped because the state machine threw `error`. */
   readonly onSkipped: (entry: LogEntry, error: Error) => void;

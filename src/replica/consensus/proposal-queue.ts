@@ -240,7 +240,10 @@ export class ProposalQueue {
     for (const { answer } of queue) answer(declined);
   }
 
-  /** Dequeues as many commands as fit in a batch, and always at least one. */
+  /**
+   * Drops expired commands, and then dequeues as many as fit in a batch. The first one is taken even if it
+   * exceeds the size limit.
+   */
   #takeBatch(): readonly QueuedCommand[] {
     this.#dropExpired();
     const { max_batch_entries } = this.#options;

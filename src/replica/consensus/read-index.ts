@@ -14,7 +14,10 @@ import type { Store } from "../storage/store.ts";
 import { declinedBy } from "./raft-node.ts";
 import { Timeouts } from "./timeouts.ts";
 
-/** A read is linearizable if the state that it sees includes the entry at `index`. */
+/**
+ * The result of requesting a read index. A granted read is linearizable once the entry at `index` has been
+ * applied.
+ */
 export type Grant = { readonly type: "granted"; readonly index: number } | Declined;
 
 const READS_WAITING_MAX = 10_000;

@@ -135,8 +135,8 @@ export class Pulls {
   }
 
   /**
-   * Offers tasks to the newest pull of a worker, because the client of an older one may be gone. Returns false if it keeps
-   * waiting.
+   * Offers tasks to a worker's newest pull, because it may have abandoned the older ones. Returns false if
+   * the pull keeps waiting.
    */
   #offerTo(worker_id: string, now: number): boolean {
     const newest = this.#waiting.of(worker_id).at(-1);

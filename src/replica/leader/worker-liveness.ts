@@ -230,7 +230,8 @@ export class WorkerLiveness {
       times.push(Math.max(imported.at, this.#startedAt) + this.#dead_ms);
     const next = this.#nextCheck();
     if (next !== undefined) times.push(next.at);
-    // Workers that have registered since the last check have at least one period left.
+    // Newly registered workers aren't being watched yet. They can't time out for a full lease period, so this
+    // is soon enough to pick them up.
     if (this.#registrations !== stateMachine.registrations) times.push(this.#checkedAt + this.#repeat_ms);
     for (const [lease_id, at] of this.#proposed_leases) {
       if (stateMachine.lease(lease_id)?.current) times.push(at + this.#repeat_ms);

@@ -72,7 +72,7 @@ export class Members {
     return Math.min(RULES_VERSION, ...others.map((member) => peers.rulesOf(member)));
   }
 
-  /** Whether we have heard from a member within the leader stickiness period. */
+  /** Whether we have heard from a member within the adaptive timeout. */
   reaches(member: string): boolean {
     return this.#heardSince(member, this.#options.now() - this.#options.adaptiveTimeout.ms);
   }
@@ -93,7 +93,7 @@ export class Members {
     return this.ids.filter((member) => !this.#heardSince(member, leaderlessSince + 1));
   }
 
-  /** Whether we have heard from a quorum, counting ourselves, within the leader stickiness period. */
+  /** Whether we have heard from a quorum, counting ourselves, within the adaptive timeout. */
   get reachesMajority(): boolean {
     return isQuorum(this.configuration, (member) => this.reaches(member));
   }

@@ -21,8 +21,8 @@ const OTHER_DEPTH_MAX = 8;
  */
 const ASK_AGAIN_MS = 1_000;
 /**
- * How long to remember an outgoing call's depth. This is enough time for the call and any callback that it
- * triggers.
+ * How long to remember an outgoing call's depth. This covers the call itself, and any call that the peer
+ * makes back to us as a result.
  */
 const RECENT_MS = 2_000;
 

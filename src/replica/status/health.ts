@@ -69,7 +69,7 @@ function reach({ configuration, now }: ReplicaView, engine: Engine): "healthy" |
   const { role, leader } = engine.raft.status;
   if (role === "leader") return engine.members.reachesMajority ? "healthy" : "electing";
   const heardAt = leader === undefined ? 0 : engine.peers.heardAt(leader);
-  // Time before this replica started or woke does not count.
+  // Don't count the time before this replica last started, woke up or lost its leader.
   const silent = now - Math.max(heardAt, engine.leadership.leaderlessSince);
   if (silent > configuration.partition_detection_ms) return "cut-off";
   return heardAt > 0 && silent <= configuration.election_ms[1] + engine.adaptiveTimeout.slack_ms

@@ -117,7 +117,10 @@ interface StateValues {
   requests: { readonly v: number; readonly series: readonly Series[] };
   idle: StoredIdlePosition & { readonly v: number };
   committed: { readonly v: number; readonly index: number };
-  /** Nothing reads this. An idle replica on a host writes it to find out whether its storage still works. */
+  /**
+   * A dummy value that is never read. An idle self-hosted replica writes it to check that its storage still
+   * works.
+   */
   checked: { readonly v: number; readonly at: number };
 }
 
