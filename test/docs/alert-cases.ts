@@ -1,25 +1,27 @@
-/** Series of metrics, and which alert fires after what time. */
+/**
+ * Test cases for the alert rules. Each case defines some metric series, and whether and when an alert fires.
+ */
 
 export const INTERVAL_S = 10;
 const DAY_S = 86_400;
 const MIB = 1024 * 1024;
 
-/** Values of a series: from `from` on, more by `by` with every interval. */
+/** A series that starts at `from` and increases by `by` in every interval. */
 type Values = readonly [from: number, by?: number];
 
 export interface Case {
   readonly alert: string;
   readonly when: string;
   readonly series: Readonly<Record<string, Values>>;
-  /** From when on it fires, in seconds since the series began; absent: never. */
+  /** When the alert starts firing, in seconds from the start of the series. Omitted if it must never fire. */
   readonly after_s?: number;
   /** How many alerts fire. The default is one. */
   readonly alerts?: number;
-  /** A metric that there must not be. */
+  /** A metric that must be absent. Cases that define it, or that have the same `without`, run separately. */
   readonly without?: string;
 }
 
-/** One series of each of three replicas. */
+/** Builds a constant series of the metric for each replica. */
 function replicas(metric: string, ...values: readonly number[]): Record<string, Values> {
   return Object.fromEntries(
     values.map((value, at) => [`${metric}{node="coordinator-${at + 1}"}`, [value] as const]),
@@ -31,14 +33,14 @@ const nodes = (healthy: number): Record<string, Values> => ({
   ...replicas("cluster_total_nodes", 3, 3, 3),
 });
 
-/** Commits of which `slow` in a hundred take more than a second. */
+/** Builds a latency histogram in which `slow` percent of commits take more than a second. */
 const commits = (slow: number): Record<string, Values> => ({
   'raft_commit_latency_seconds_bucket{node="coordinator-1",le="1"}': [0, 100 - slow],
   'raft_commit_latency_seconds_bucket{node="coordinator-1",le="5"}': [0, 100],
   'raft_commit_latency_seconds_bucket{node="coordinator-1",le="+Inf"}': [0, 100],
 });
 
-/** A circuit with these gauges, beside one whose pools work. */
+/** Builds the series of two circuits: one with the given gauges, and a healthy one. */
 function circuitWith(gauges: Readonly<Record<string, number>>): Record<string, Values> {
   const served = { waiting: 5, slots: 4, unmatched: 0, paused: 0 };
   const series = Object.entries({ served, own: { ...served, ...gauges } }).flatMap(([circuit, values]) =>

@@ -1,6 +1,7 @@
 /**
- * Runs the alert rules with Prometheus' own test tool on artificial series: each alert fires above its threshold after
- * its duration, and not below. Whether the system exports these metrics is tested in test/cluster/metrics.test.ts.
+ * Tests the alert rules against synthetic series with promtool. Each alert must fire once it has exceeded its
+ * threshold for its duration, and must not fire below the threshold. test/cluster/metrics.test.ts checks that
+ * Troika actually exports these metrics.
  */
 import { execFile, spawnSync } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -13,10 +14,10 @@ import { type Case, cases, INTERVAL_S } from "./alert-cases.ts";
 
 const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));
 
-/** Longer than any alert waits. */
+/** The last evaluation time, which is longer than any alert's `for` duration. */
 const LAST_S = 1_300;
 
-/** Those that have no metric in common can be looked at together. */
+/** Groups cases that have no metric in common, so that they can share one promtool test. */
 function together(all: readonly Case[]): readonly (readonly Case[])[] {
   const metrics = ({ series, without = "" }: Case) => [
     without,
@@ -34,7 +35,7 @@ function together(all: readonly Case[]): readonly (readonly Case[])[] {
   return groups;
 }
 
-/** What fires when. */
+/** Builds the promtool assertions for how many alerts are firing at each point in time. */
 function expectations({ alert, after_s, alerts = 1 }: Case): readonly object[] {
   const at = (seconds: number, firing: number) => ({
     expr: `count(ALERTS{alertname="${alert}",alertstate="firing"}) or vector(0)`,
@@ -46,7 +47,7 @@ function expectations({ alert, after_s, alerts = 1 }: Case): readonly object[] {
   return [...before, at(after_s, alerts), at(LAST_S, alerts)];
 }
 
-/** In the form that promtool reads; JSON is YAML. */
+/** Converts a group of cases to promtool's test format. We can write it as JSON, which is valid YAML. */
 function ruleTest(group: readonly Case[]): object {
   const all = group.flatMap(({ series }) => Object.entries(series));
   return {
@@ -69,27 +70,32 @@ test("every alert has a case in which it fires and one in which it does not", as
 });
 
 const promtool = spawnSync("promtool", ["--version"]).error === undefined;
-describe.skipIf(!promtool)("by promtool (skipped where it is absent: Debian package prometheus)", () => {
-  test("the rules are valid", () => {
-    const { status, stdout, stderr } = spawnSync("promtool", ["check", "rules", RULES], { encoding: "utf8" });
-    expect([status, stderr]).toEqual([0, ""]);
-    expect(stdout).toMatch(/SUCCESS: \d+ rules found/);
-  });
+describe.skipIf(!promtool)(
+  "promtool (skipped unless installed, e.g. from Debian's prometheus package)",
+  () => {
+    test("the rules are valid", () => {
+      const { status, stdout, stderr } = spawnSync("promtool", ["check", "rules", RULES], {
+        encoding: "utf8",
+      });
+      expect([status, stderr]).toEqual([0, ""]);
+      expect(stdout).toMatch(/SUCCESS: \d+ rules found/);
+    });
 
-  test("each alert fires in its cases, after its duration, and in no other case", async () => {
-    const directory = await mkdtemp(join(tmpdir(), "troika-alerts-"));
-    try {
-      const file = join(directory, "cases.json");
-      const content = {
-        rule_files: [RULES],
-        evaluation_interval: `${INTERVAL_S}s`,
-        tests: together(cases).map(ruleTest),
-      };
-      await writeFile(file, JSON.stringify(content));
-      const { stdout } = await promisify(execFile)("promtool", ["test", "rules", file]);
-      expect(stdout).toContain("SUCCESS");
-    } finally {
-      await rm(directory, { recursive: true, force: true });
-    }
-  });
-});
+    test("each alert fires in its cases, after its duration, and in no other case", async () => {
+      const directory = await mkdtemp(join(tmpdir(), "troika-alerts-"));
+      try {
+        const file = join(directory, "cases.json");
+        const content = {
+          rule_files: [RULES],
+          evaluation_interval: `${INTERVAL_S}s`,
+          tests: together(cases).map(ruleTest),
+        };
+        await writeFile(file, JSON.stringify(content));
+        const { stdout } = await promisify(execFile)("promtool", ["test", "rules", file]);
+        expect(stdout).toContain("SUCCESS");
+      } finally {
+        await rm(directory, { recursive: true, force: true });
+      }
+    });
+  },
+);

@@ -1,4 +1,4 @@
-/** The reference of the client names what the client has. */
+/** Checks that the client reference matches the client's actual methods and version. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
@@ -6,7 +6,7 @@ import { createClient } from "../../src/client/index.ts";
 
 const page = readFileSync(new URL("../../docs/reference/client.md", import.meta.url), "utf8");
 
-test("docs/reference/client.md lists every method, and no other", () => {
+test("docs/reference/client.md lists exactly the client's methods", () => {
   const methods = Object.entries(createClient({ url: "http://localhost" })).flatMap(([name, part]) =>
     typeof part === "function" ? [name] : Object.keys(part).map((method) => `${name}.${method}`),
   );
@@ -21,6 +21,6 @@ test("docs/reference/client.md lists every method, and no other", () => {
   expect(listed.flat().toSorted()).toEqual(methods.toSorted());
 });
 
-test("docs/reference/client.md installs this version", () => {
+test("the install command in docs/reference/client.md uses the current version", () => {
   expect(page).toContain(`troika-client-${manifest.version}.tgz`);
 });

@@ -1,4 +1,4 @@
-/** docs/reference/configuration.md lists all variables, with their defaults. */
+/** Checks that docs/reference/configuration.md lists every setting with the correct default. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parseConfiguration } from "../../src/config/configuration.ts";
@@ -6,7 +6,7 @@ import { variables } from "../../src/config/variables.ts";
 
 const page = readFileSync(new URL("../../docs/reference/configuration.md", import.meta.url), "utf8");
 
-/** The value of a variable as the page writes it; undefined if it is not set by default. */
+/** Returns a setting's default, formatted as on the page, or undefined if it has no default. */
 function defaultOf(variable: string, profile: string): string | undefined {
   const value: unknown = Reflect.get(parseConfiguration({ PROFILE: profile }), variable.toLowerCase());
   if (value === undefined || typeof value === "string") return value;
@@ -14,7 +14,7 @@ function defaultOf(variable: string, profile: string): string | undefined {
   return Array.isArray(value) ? value.join("-") : String(value);
 }
 
-test("every variable is documented", () => {
+test("every setting is documented", () => {
   const missing = Object.keys(variables.shape).filter((variable) => !page.includes(`\`${variable}\``));
   expect(missing).toEqual([]);
 });

@@ -1,4 +1,7 @@
-/** The recipe of docs/backup.md, word for word but for its port, its backup's folder and sudo. */
+/**
+ * Runs the procedure in docs/backup.md for recovering a deleted proof. The commands run verbatim, except that
+ * we substitute the ports and the backup directory, and drop sudo.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -20,7 +23,7 @@ import { checkoutCommands, openShell } from "./guide.ts";
 
 const MONTH_MS = 30 * 86_400_000;
 
-test("the proof of a deleted task comes back, also if it is older than the usual retention", {
+test("a deleted task's proof can be recovered, even if it is older than the default retention", {
   timeout: 240_000,
 }, async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];

@@ -1,6 +1,7 @@
 /**
- * docs/disaster.md, word for word, while two pools go on: one proves through the whole restore, and the other has its result in the
- * spool. The new cluster is deployed over the old one, so it has the same address, objects and bucket.
+ * Follows docs/disaster.md verbatim while two pools keep running. One is proving throughout the restore, and
+ * the other has a result waiting in its spool. The new cluster is deployed over the old one, so it has the
+ * same address, Durable Objects and bucket.
  */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -24,7 +25,10 @@ const TROIKA_TOKENS = JSON.stringify([
 const LEASE_MS = 4_000;
 const EVENT = { Critical: { Before: { n: 1 } } };
 
-/** One address for clusters whose ports change. */
+/**
+ * Starts a TCP proxy to the current cluster, and returns a URL that stays valid when the cluster's port
+ * changes.
+ */
 async function addressOf(current: () => Cluster): Promise<string> {
   const server = createServer((client) => {
     const cluster = connect(Number(new URL(current().url).port), "127.0.0.1");
@@ -37,7 +41,7 @@ async function addressOf(current: () => Cluster): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test("no proof is computed twice and no file is lost when two storages are lost", {
+test("no proof is computed twice and no file is lost when two replicas lose their storage", {
   timeout: 240_000,
 }, async () => {
   const scratch = await mkdtemp(join(tmpdir(), "troika-disaster-"));
@@ -101,7 +105,7 @@ test("no proof is computed twice and no file is lost when two storages are lost"
     for (const name of Object.keys(gates)) await submit(name);
     await eventually("both pools prove", async () => proved.length === 3);
     await submit("waiting");
-    // The survivor knows that these are committed once it has stored a later entry.
+    // The surviving replica learns that these tasks are committed when it receives a later entry.
     for (const name of ["a", "b"]) await client.operations.put(name, { type: "noted", payload: "" });
     await eventually("the survivor has them", () =>
       createClient({ url: `${url}/replicas/coordinator-1`, token: TOKEN }).operations.get("b"),
@@ -149,7 +153,7 @@ test("no proof is computed twice and no file is lost when two storages are lost"
 
   expect(await hasEvent()).toBe(true);
 
-  // The free pool would now take the running task, if its lease had not stayed with the other.
+  // If the running task's lease hadn't survived the restore, the idle pool would pick up that task now.
   for (const name of ["spooled", "waiting"]) await client.tasks.wait(tasks.get(name)?.task_id ?? "");
   await new Promise((resolve) => setTimeout(resolve, 2.5 * LEASE_MS));
   gates.running.resolve();

@@ -1,4 +1,7 @@
-/** What can be checked of the manual's examples without a cluster: that a test has each, that commands parse, and that data fits its schema. */
+/**
+ * Checks the manual's examples as far as possible without a cluster: every example is covered by a test,
+ * commands parse, and data matches its schema.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -32,12 +35,12 @@ const examples = PAGES.flatMap((page) => examplesOf(page));
 const placeOf = ({ page, line }: Example): string => `${page}.md:${line}`;
 const placed = (some: readonly Example[]) => some.map((example) => [placeOf(example), example] as const);
 
-describe("the list of examples", () => {
-  test("a test checks each", () => {
+describe("example coverage", () => {
+  test("every example is covered by a test", () => {
     expect(examples.filter((example) => checkOf(example) === undefined).map(placeOf)).toEqual([]);
   });
 
-  test("each exception names one example, and its test reads that page", () => {
+  test("each exception matches exactly one example, and its test reads that page", () => {
     for (const exception of [...TESTED_ELSEWHERE, ...NOT_RUN])
       expect(
         examples.filter((example) => isNamedBy(example, exception)),
@@ -47,7 +50,7 @@ describe("the list of examples", () => {
       expect(readFileSync(join(ROOT, file), "utf8"), file).toMatch(new RegExp(`${page}(\\.md|")`));
   });
 
-  test("a new example runs, also in a list, and one of an unknown kind has no check", () => {
+  test("a new shell example runs by default, even inside a list, and unknown kinds count as unchecked", () => {
     const blocks = ["sh\ntroika tasks", "go\nfunc main() {}", "text\ntroika tasks", "\nls"];
     const markdown = blocks.map((block) => `\`\`\`${block}\n\`\`\`\n`).join("\n");
     for (const page of [markdown, markdown.replaceAll(/^(?=.)/gm, "   ")])
@@ -57,7 +60,10 @@ describe("the list of examples", () => {
 
 describe("commands", async () => {
   const program = await createProgram();
-  /** `deploy` passes unknown flags on to wrangler, so its help must name them. */
+  /**
+   * Replaces each command's action, so that examples are parsed but not run. `deploy` forwards unknown flags
+   * to wrangler instead of rejecting them, so we check that its help lists them.
+   */
   function disarm(command: Command): void {
     command.commands.forEach(disarm);
     command.action(() => {
@@ -67,7 +73,10 @@ describe("commands", async () => {
   }
   program.commands.forEach(disarm);
 
-  /** The arguments of each call of `troika`. An address from a variable and a file to upload get stand-ins. */
+  /**
+   * Extracts the arguments of each `troika` call, substituting dummy values for URL variables and files to
+   * upload.
+   */
   function callsOf(script: string): readonly (readonly string[])[] {
     return commandsOf(script).flatMap((command) => {
       const line = command.replaceAll("\\\n", "").replaceAll(/<[a-z][^<>]*>| …$| # .*/g, "");
@@ -86,21 +95,21 @@ describe("commands", async () => {
   const scripts = examples.filter(isScript);
 
   test.each(placed(scripts.filter(({ text }) => callsOf(text).length > 0)))(
-    "the command line accepts those of %s",
+    "the CLI accepts the commands at %s",
     async (_, { text }) => {
       for (const call of callsOf(text))
         await expect(run(program, call), call.join(" ")).resolves.toBeUndefined();
     },
   );
 
-  test("a call is found in any position, and a wrong one is refused", async () => {
+  test("troika calls are found anywhere in a script, and invalid ones are rejected", async () => {
     const script = `A=<the pool's> troika pool  # it's\necho "B=$(npx troika key \\\n 'a b')" > c\nsudo useradd troika -r`;
     expect(callsOf(script)).toEqual([["pool"], ["key", "a b"]]);
     for (const call of ["deploy --roling", "hosts create hosts", "stop", "start --replicas 2"])
       await expect(run(program, call.split(" ")), call).rejects.toThrow();
   });
 
-  test("the scripts of a clone that they name exist", () => {
+  test("the npm scripts and repository files used in examples exist", () => {
     const text = scripts.map((script) => script.text).join("");
     const named = (pattern: RegExp) => Array.from(text.matchAll(pattern), ([, name = ""]) => name);
     expect(Object.keys(manifest.scripts)).toEqual(expect.arrayContaining(named(/\bnpm run ([\w:-]+)/g)));
@@ -113,7 +122,10 @@ describe("data", () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-examples-"));
   afterAll(() => rmSync(directory, { recursive: true }));
 
-  /** A text with `…` is shortened, so only its type counts. A field that the schema would ignore is a fault too. */
+  /**
+   * Returns a value's validation errors, including fields that the schema would silently ignore. A string
+   * that contains `…` has been abbreviated, so only its type is checked.
+   */
   function faultsOf(schema: z.ZodType | undefined, value: object): readonly string[] {
     if (schema === undefined) return ["it has no schema"];
     const at = (path: readonly PropertyKey[]) =>
@@ -162,7 +174,7 @@ describe("data", () => {
   }
 
   test.each(placed(examples.filter((example) => checkOf(example) === "data")))(
-    "the product accepts that of %s",
+    "the example at %s matches its schema",
     (_, { language, text }) => {
       if (language === "http") expect(faultsOfRequest(text)).toEqual([]);
       else if (language === "toml") expect(faultsOfVariables(text)).toEqual([]);
@@ -170,7 +182,7 @@ describe("data", () => {
     },
   );
 
-  test("a wrong route, field or value is found", () => {
+  test("an invalid route, field or value is detected", () => {
     const pull = "POST /api/v1/workers/a/pull\n\n";
     expect(faultsOfRequest('POST /api/v1/pull\n\n{"boot_id":"a"}')).toHaveLength(1);
     expect(faultsOfRequest(`${pull}{"boot_id":"a","waits":1}`)).toEqual(["waits is unknown"]);

@@ -1,20 +1,28 @@
-/** The fenced examples of the manual, and what checks each of them. An example runs unless a rule here says why it cannot. */
+/**
+ * Extracts the manual's fenced code blocks, and decides which test checks each one. Every example is run
+ * unless a rule in this file explains why it can't be.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 
 export interface Example {
-  /** As `usage` or `reference/client`. `README` is that of the repository. */
+  /**
+   * The page's name, such as `usage` or `reference/client`. `README` means the repository's top-level README.
+   */
   readonly page: string;
-  /** Of its opening fence. */
+  /** The line number of the opening fence. */
   readonly line: number;
   readonly language: string;
   readonly text: string;
-  /** `<!-- harness: file NAME -->` makes it the file NAME of the page's transcript. */
+  /** The file that the block is saved to when the page is tested, as set by `<!-- harness: file NAME -->`. */
   readonly saved: string | undefined;
 }
 
 const ROOT = new URL("../../", import.meta.url);
 
-/** The index, three generated pages, and two that give the commands of long measurements. */
+/**
+ * Pages whose examples aren't tested: the index, three generated pages, and two that list long benchmark
+ * commands.
+ */
 const NO_GUIDES = [
   "README",
   ...["api", "cli", "metrics", "benchmarks", "cost"].map((page) => `reference/${page}`),
@@ -42,14 +50,17 @@ export function examplesOf(page: string, markdown = textOf(page)): readonly Exam
   }));
 }
 
-/** The commands of a shell script. One goes on after a backslash, and within quotes, but not those of `<the reader's value>`. */
+/**
+ * Splits a shell script into commands. A command continues on the next line after a backslash or inside
+ * quotes. An apostrophe in a placeholder such as `<the reader's value>` doesn't start a quote.
+ */
 export function commandsOf(script: string): readonly string[] {
   const commands =
     script.match(/(?:\\\n|<[a-z][^<>\n]*>|"(?:\\[\s\S]|[^"\\\n])*"|'[^']*'|(?<!\S)#.*|[^\n])+/g) ?? [];
   return commands.filter((command) => !command.startsWith("#"));
 }
 
-/** guides.system.test.ts gives the transcript of each of these pages a cluster of its own. */
+/** The pages whose transcripts guides.system.test.ts runs, each against a dedicated cluster. */
 export const DEPLOYED_GUIDES = [
   "reference/hosts",
   "deploy",
@@ -66,7 +77,7 @@ export const DEPLOYED_GUIDES = [
 
 type Exception = readonly [page: string, beginning: string, testOrNeed: string];
 
-/** These need more than a local cluster, and the named test takes them from the page. */
+/** Examples that need more than a local cluster, each with the test that extracts it from the page. */
 export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["containers", "cp -r node_modules/troika/deploy", "test/package/package.test.ts"],
   ["containers", "printf", "test/package/package.test.ts"],
@@ -90,7 +101,7 @@ export const TESTED_ELSEWHERE: readonly Exception[] = [
   ["reference/formats", "age-keygen", "test/cluster/sealed.system.test.ts"],
 ];
 
-/** A script with such a command does not run as it is written. */
+/** Commands that prevent a script from being run as written, each with what it would require. */
 const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
   [/<your account>|\bwrangler |\btroika deploy\b|host-1\.example\.com/m, "a Cloudflare account"],
   [/^(sudo|scp) |\/etc\/troika\//m, "root on a host"],
@@ -99,7 +110,7 @@ const NEEDS: readonly (readonly [command: RegExp, need: string])[] = [
   [/^(npm (install|run)|npx node) /m, "an installation, or a long script of a clone"],
 ];
 
-/** Nor do these. */
+/** Individual examples that can't be run either, each with what it would require. */
 export const NOT_RUN: readonly Exception[] = [
   ["containers", "export TROIKA_URL=", "Docker or Kubernetes"],
   ["reference/hosts", "troika serve", "the hosts of its transcript, whose harness starts the same processes"],
@@ -129,15 +140,18 @@ export const isNamedBy = ({ page, text }: Example, [named, beginning]: Exception
   page === named && text.startsWith(beginning);
 
 /**
+ * How an example is checked:
+ *
  * - `local`: local-guides.system.test.ts runs it.
  * - `deployed`: guides.system.test.ts or disaster.system.test.ts runs it.
- * - `data`: examples.test.ts reads it with the product's schema.
- * - `not run`: examples.test.ts parses its `troika` commands.
- * - `picture`: a diagram, or an excerpt of output.
+ * - `elsewhere`: the test listed in `TESTED_ELSEWHERE` covers it.
+ * - `data`: examples.test.ts validates it against Troika's schema.
+ * - `not run`: examples.test.ts only parses its `troika` commands.
+ * - `picture`: it is a diagram or an excerpt of output, so there is nothing to check.
  */
 export type Check = "local" | "deployed" | "elsewhere" | "data" | "not run" | "picture";
 
-/** Undefined if nothing checks it. */
+/** Returns how the example is checked, or undefined if no test covers it. */
 export function checkOf(example: Example): Check | undefined {
   const { page, language, text, saved } = example;
   if (language === "console" || saved !== undefined)

@@ -1,4 +1,4 @@
-/** The processes of docs/reference/hosts.md, which its reader starts in terminals of their own. */
+/** Manages the processes that a reader of docs/reference/hosts.md would start in separate terminals. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { on, once } from "node:events";
@@ -14,9 +14,9 @@ export class GuideHosts {
   readonly #processes = new Map<string, ChildProcess>();
 
   /**
-   * @param troika the program
-   * @param directory in which the reader works
-   * @param addresses first three numbers of the hosts' addresses
+   * @param troika The path of the CLI's entry point.
+   * @param directory The reader's working directory.
+   * @param addresses The first three octets of the hosts' IP addresses.
    */
   constructor(troika: string, directory: string, addresses: string) {
     this.#troika = troika;
@@ -24,7 +24,7 @@ export class GuideHosts {
     this.#addresses = addresses;
   }
 
-  /** Returns whether there is such an action. */
+  /** Performs a harness action on the named hosts. Returns false if the action is unknown. */
   async act(what: string | undefined, names: readonly string[]): Promise<boolean> {
     switch (what) {
       case "pool":
@@ -53,7 +53,9 @@ export class GuideHosts {
     await Promise.all(Array.from(this.#processes.keys(), (name) => this.#stop(name)));
   }
 
-  /** Resolves when the Worker is built and its process starts. */
+  /**
+   * Starts `troika serve` for a host, and resolves once it has built the Worker and is starting its process.
+   */
   async #serve(name: string): Promise<void> {
     const child = this.#start(name, ["serve", machineOf(this.#directory, name)], {});
     for await (const [line] of on(createInterface(child.stdout), "line", { close: ["close"] }))

@@ -1,8 +1,13 @@
 /**
- * Guides as they are tested. A block of `console` is a transcript: `$ ` begins a command, `> ` continues it, the rest
- * is what it prints, where `…` stands for anything within a line, and alone for any lines. `<!-- harness: … -->` is
- * what happens meanwhile to the cluster; `<!-- harness: file NAME -->` saves the next block as a file. examples.ts says what
- * checks the other blocks.
+ * Parses a guide into steps that a test can run.
+ *
+ * A `console` block is a transcript: `$ ` starts a command, `> ` continues it, and the remaining lines are
+ * its expected output. In the output, `…` matches any text within a line, or any number of lines if it stands
+ * alone.
+ *
+ * `<!-- harness: … -->` describes something that happens to the cluster between commands, and
+ * `<!-- harness: file NAME -->` saves the next block as a file. See examples.ts for how other blocks are
+ * checked.
  */
 
 import { spawn } from "node:child_process";
@@ -66,12 +71,12 @@ export function parseGuide(markdown: string): readonly Step[] {
   return steps;
 }
 
-/** What output must look like. */
+/** Converts a transcript's expected output to a regular expression. */
 export function patternOf(expected: string): RegExp {
   const lines = expected.split("\n").map((line) => {
     if (line.trim() === "…") return "(?:.*\\n)*";
     const literal = line.trimEnd().replaceAll(/[\\^$.*+?()[\]{}|]/g, "\\$&");
-    // Columns are as wide as what stands in them.
+    // Column widths depend on their contents, so accept any amount of padding.
     return `${literal.replaceAll("…", ".*").replace(/^ +/, " *").replaceAll(/ {2,}/g, " +")}[ ]*\\n`;
   });
   return new RegExp(`^${lines.join("")}$`);
@@ -119,19 +124,24 @@ export function openShell(cwd: string, environment: Readonly<Record<string, stri
   };
 }
 
-/** Reading changes nothing, so a command that only reads is repeated until its output matches. */
+/** Returns whether a command is read-only, which makes it safe to retry until its output matches. */
 function reads(command: string): boolean {
   if (/ -(d|X|T)\b|--data/.test(command)) return false;
   return /^(ask|curl|troika (cluster|tasks|workers))\b/.test(command);
 }
 
-/** Some commands show a proof, which takes half a minute on a busy machine. */
+/**
+ * How long to retry a command. Some commands show a proof, which can take half a minute on a busy machine.
+ */
 const TIMEOUT_MS = 100_000;
 const PAUSE_MS = 200;
-/** A command prints such a line for every ten seconds that it takes. */
+/** Matches the progress line that a slow command prints every ten seconds. */
 const PROGRESS = /^.* \(\d+ s\)\n/gm;
 
-/** Runs it, again for as long as that is harmless and the output is another; what was wrong, or undefined. */
+/**
+ * Runs a command and compares its output with the transcript, retrying after a mismatch if that is safe.
+ * Returns a description of the mismatch, or undefined on success.
+ */
 export async function follow(
   shell: Shell,
   { command, expected }: { readonly command: string; readonly expected: string },
@@ -150,7 +160,10 @@ export async function follow(
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 
-/** Shell functions for `troika` and `npx` that run this checkout's programs, without the second that npm itself takes. */
+/**
+ * Defines `troika` and `npx` as shell functions that run this checkout's programs directly, which saves a
+ * second of npm startup time.
+ */
 export function checkoutCommands(): string {
   return `troika() ( "${process.execPath}" --no-warnings "${ROOT}/cli/troika.js" "$@" )
 npx() ( PATH="${ROOT}"/node_modules/.bin:$PATH; "$@" )`;

@@ -1,6 +1,6 @@
 /**
- * The transcripts of the guides for a deployed cluster produce the output that the guides show. They run in a shell against real
- * clusters, with tokens and provers where a guide needs them.
+ * Checks that the commands in the guides for deployed clusters print the documented output. They run in a
+ * shell against real clusters, with tokens and provers where a guide needs them.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -16,7 +16,7 @@ import { checkoutCommands, follow, openShell, parseGuide, patternOf, type Shell 
 import { GuideHosts } from "./guide-hosts.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
-/** This one starts its own cluster, with commands that it shows. */
+/** The only guide whose own commands start the cluster. */
 const HOSTS_GUIDE = "reference/hosts";
 const TOKEN = "of-the-operator-who-reads-guides";
 const POOL = "guide-pool";
@@ -50,7 +50,7 @@ class GuideEnvironment {
     return cluster;
   }
 
-  /** Starts the cluster of a guide, and returns the environment variables of its reader. */
+  /** Starts a guide's cluster, and returns the environment variables for the reader's shell. */
   async start(guide: string, directory: string): Promise<Readonly<Record<string, string>>> {
     this.#directory = directory;
     if (guide === HOSTS_GUIDE) {
@@ -60,7 +60,7 @@ class GuideEnvironment {
     return { TROIKA_TOKEN: TOKEN, TROIKA_URL: (await this.cluster()).url };
   }
 
-  /** What happens to the cluster between two commands. Returns an error if the action does not exist. */
+  /** Performs a harness action between two commands. Returns an error message if the action is unknown. */
   async act([what, ...names]: readonly string[], shell: Shell): Promise<string | undefined> {
     const [cluster] = this.clusters;
     if ((await this.#hosts?.act(what, names)) === true) return undefined;
@@ -97,15 +97,15 @@ class GuideEnvironment {
   }
 }
 
-describe("every line of a guide", () => {
+describe("guide transcripts", () => {
   const environments: GuideEnvironment[] = [];
   afterAll(async () => {
     for (const environment of environments) await environment.end();
   });
 
-  // Each has a cluster of its own, and mostly waits for it.
+  // The guides can run concurrently, because each has its own cluster and spends most of its time waiting.
   test.concurrent.each(DEPLOYED_GUIDES)(
-    "the commands of docs/%s.md print what it shows",
+    "the commands in docs/%s.md print the documented output",
     { timeout: 240_000 },
     async (name) => {
       const environment = new GuideEnvironment();
@@ -146,7 +146,7 @@ test("the troubleshooting guide lists the reasons that replicas report", async (
   expect(parts.filter((part) => !code.includes(part))).toEqual([]);
 });
 
-test("a transcript is compared word by word, and … stands for what differs", () => {
+test("transcripts are matched literally, with … as a wildcard", () => {
   expect(patternOf('{"a":…,"b":2}').test('{"a":17,"b":2}\n')).toBe(true);
   expect(patternOf('{"a":…,"b":2}').test('{"a":17,"b":3}\n')).toBe(false);
   expect(patternOf("  …s  ready").test("102.4s  ready\n")).toBe(true);

@@ -1,4 +1,4 @@
-/** The documents and the product's messages name only files, folders and headings that exist. */
+/** Checks that the docs and Troika's messages refer only to files, directories and headings that exist. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 
@@ -14,7 +14,7 @@ const pages = [
 ].filter((path) => path.endsWith(".md") && existsSync(new URL(path, ROOT)));
 const textOf = (path: string): string => readFileSync(new URL(path, ROOT), "utf8");
 
-/** Without blocks of code, in which `#` begins a comment. */
+/** Returns the anchors of a page's headings. Code blocks are skipped, because `#` starts a comment there. */
 function anchorsOf(markdown: string): readonly string[] {
   const headings = markdown.replaceAll(/^```.*?^```$/gms, "").matchAll(/^#+ (.+)$/gm);
   return Array.from(headings, ([, heading = ""]) =>
@@ -46,7 +46,7 @@ describe.each(pages)("%s", (page) => {
     expect(brokenLinks(page, textOf(page))).toEqual([]);
   });
 
-  test("names only files that exist", () => {
+  test("refers only to files that exist", () => {
     expect(missingPaths(textOf(page))).toEqual([]);
   });
 });
@@ -60,13 +60,16 @@ test("docs/design/architecture.md lists all calls to a replica", () => {
   expect(calls.filter((path) => !table.includes(`\`${path}\``))).toEqual([]);
 });
 
-test("every alert links to an existing chapter", () => {
+test("every alert links to an existing section", () => {
   const runbooks = Array.from(textOf("deploy/alerts.yml").matchAll(/runbook: "(\S+), (.+)"/g));
   expect(runbooks.length).toBeGreaterThanOrEqual(10);
   for (const [, page = "", chapter] of runbooks) expect(textOf(page), page).toContain(`# ${chapter}\n`);
 });
 
-/** Finds `docs/page.md`, `docs/page.md#anchor`, and `docs/page.md, Heading` before a closing bracket or quote. */
+/**
+ * Returns the broken references in a text. It recognizes `docs/page.md`, `docs/page.md#anchor`, and
+ * `docs/page.md, Heading` followed by a closing parenthesis or quote.
+ */
 function brokenReferences(text: string): readonly string[] {
   const references = text.matchAll(/\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)(?:, ([A-Z][\w ]+)(?=[)"`]))?/g);
   const links = Array.from(references, ([, page, heading]) =>
@@ -76,7 +79,7 @@ function brokenReferences(text: string): readonly string[] {
 }
 
 test.each(["src", "cli", "worker-sim", "process", "testing", "drop-in", "deploy", "scripts"])(
-  "messages and comments in %s name only pages and headings that exist",
+  "messages and comments in %s refer only to pages and headings that exist",
   (folder) => {
     const files = readdirSync(new URL(folder, ROOT), { recursive: true, encoding: "utf8" }).filter(
       (name) => /(\.(tsx?|js|ya?ml|env|service)|Dockerfile)$/.test(name) && !name.includes("node_modules"),
@@ -86,7 +89,7 @@ test.each(["src", "cli", "worker-sim", "process", "testing", "drop-in", "deploy"
   },
 );
 
-test("a message's missing page or heading is found", () => {
+test("detects a message that refers to a missing page or heading", () => {
   const text =
     "see docs/none.md, docs/hosts.md#none (docs/hosts.md, No such part) (docs/hosts.md, Certificates)";
   expect(brokenReferences(text)).toEqual([
@@ -96,7 +99,7 @@ test("a message's missing page or heading is found", () => {
   ]);
 });
 
-test("the pages and headings that released messages and alerts name are still there", () => {
+test("the pages and headings referenced by released messages and alerts still exist", () => {
   const released = textOf("test/docs/released-references.txt").trim().split("\n");
   expect(released.flatMap((reference) => brokenReferences(`(${reference})`))).toEqual([]);
 });
@@ -107,7 +110,7 @@ test("the index lists every page", () => {
   expect(names.filter((name) => !index.includes(`](${name})`))).toEqual(["README.md"]);
 });
 
-test("a broken link and a missing file are found", () => {
+test("detects broken links and missing files", () => {
   const markdown = "[a](README.md) [b](nowhere.md) [c](README.md#nothing) `src/nowhere.ts` `src/worker.ts`";
   expect(brokenLinks("README.md", markdown)).toEqual(["nowhere.md", "README.md#nothing"]);
   expect(missingPaths(markdown)).toEqual(["src/nowhere.ts"]);

@@ -1,6 +1,7 @@
 /**
- * The examples that need no more than `troika start` run on one such cluster, page by page: a transcript must print what it shows, a
- * script or program must succeed, and every task that they submit must be completed. The reader's circuits, provers and inputs are stand-ins.
+ * Runs the examples that need only `troika start`, page by page, against one shared cluster. Transcripts must
+ * print the documented output, scripts and programs must succeed, and every submitted task must complete.
+ * Fixtures take the place of the reader's own circuits, provers and inputs.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -18,17 +19,20 @@ import { freeClusterPort } from "../support/cluster-port.ts";
 import { checkOf, commandsOf, type Example, examplesOf, isScript, PAGES } from "./examples.ts";
 import { checkoutCommands, follow, openShell, parseGuide, type Shell } from "./guide.ts";
 
-/** What the reader of a page has before its first example. */
+/** The setup that a page assumes before its first example. */
 interface Stage {
-  /** The folder of an earlier page, in which this one goes on. */
+  /** The directory of an earlier page, if this page continues where that one left off. */
   readonly folder?: string;
   readonly files?: Readonly<Record<string, string>>;
-  /** Files of the checkout, by their names in the reader's folder. */
+  /** Files to copy, as a map from the name in the reader's directory to the path in the checkout. */
   readonly copies?: Readonly<Record<string, string>>;
   readonly prepare?: (folder: string) => Promise<unknown>;
-  /** A change that the shared cluster needs in the page's examples. */
+  /** A text replacement that the page's examples need in order to work on the shared cluster. */
   readonly changed?: readonly [from: string, to: string];
-  /** For a program that does not end, by a word in it: resolves when it has done its work. */
+  /**
+   * Checks for programs that never exit, keyed by a word in their source. Each resolves once the program has
+   * done its job.
+   */
   readonly endless?: Readonly<Record<string, (program: Terminal) => Promise<unknown>>>;
 }
 
@@ -72,7 +76,7 @@ const VARIABLES = {
   ARTIFACTS_DIR: join(scratch, "cache"),
   CONCURRENCY: "1",
   TMPDIR: scratch,
-  // In place of the guide's `pip install`, which test/clients tries.
+  // This replaces the guide's `pip install`, which test/clients covers.
   PYTHONPATH: pythonPath(),
   PYTHONDONTWRITEBYTECODE: "1",
 };
@@ -98,7 +102,10 @@ const add = (name: string, files: CircuitFiles) => addCircuit({ url, token: unde
 const addMul = (name: string) => (folder: string) =>
   add(name, { wasm: join(folder, `${name}.wasm`), zkey: join(folder, `${name}.zkey`) });
 
-/** They run in this order, after the pages that need nothing. So no page finds its task cached where that matters, and the failover is last. */
+/**
+ * The setup for each page. These pages run in this order, after those that need no setup. The order keeps a
+ * page from unexpectedly getting a cached result, and puts the failover last.
+ */
 const STAGES: Readonly<Record<string, Stage>> = {
   "reference/tasks": {
     files: { position: "0" },
@@ -115,7 +122,7 @@ const STAGES: Readonly<Record<string, Stage>> = {
     files: { "signals.json": "{}", "trace.bin": "trace" },
   },
   "reference/worker-protocol": { files: { "trace.bin": "sent with curl" } },
-  // The prover of `blocks` needs the file of files.md.
+  // Use a different circuit, because the `blocks` prover needs the input file from files.md.
   "reference/client": { changed: ['"blocks"', '"email"'] },
   autoscaling: { files: { "provers.json": proversFileOf("files"), prove: "", verify: "" } },
   sealed: {
@@ -132,7 +139,7 @@ const STAGES: Readonly<Record<string, Stage>> = {
       token: "a-local-cluster-takes-any",
     },
     prepare: addMul("age-v1"),
-    // The label keeps the task from the cluster's own pool.
+    // The label prevents the cluster's own pool from taking the task.
     changed: ["runPool({", 'runPool({ labels: { by: "function" },'],
     endless: {
       async runPool() {
@@ -174,13 +181,13 @@ afterAll(async () => {
   rmSync(scratch, { recursive: true, force: true });
 });
 
-/** The source of a module of the package. */
+/** Resolves an import such as `troika/client` to the URL of its source file. */
 function sourceOf(name: string): string {
   const built: string = Object(manifest.exports)[name.replace(/^troika[-/]/, "./")].default;
   return pathToFileURL(join(ROOT, built.replace(/^\.\/dist\/package(.*)\.js$/, "$1.ts"))).href;
 }
 
-/** Puts in what the reader would copy from an earlier output. */
+/** Replaces the TASK_ID or FILE_ID placeholder, which a reader would fill in from earlier output. */
 async function filledIn(command: string): Promise<string> {
   if (command.includes("TASK_ID")) {
     const { items } = await client.tasks.list({ limit: 1 });
@@ -193,7 +200,7 @@ async function filledIn(command: string): Promise<string> {
   return command;
 }
 
-/** Follows one page, with a shell and a second terminal. */
+/** Simulates a reader who follows one page, using a shell and a second terminal for long-running commands. */
 class Reader {
   readonly #stage: Stage;
   readonly #folder: string;
@@ -258,7 +265,7 @@ set -a`);
     else await hasWorked(await this.#start(`${NODE} example.mts`));
   }
 
-  /** Lines of a program that has a client, or of a test that has a cluster. */
+  /** Runs a code snippet that assumes an existing `client` or `cluster` variable. */
   async #fragment(text: string): Promise<void> {
     const given = { client, cluster: { client, addCircuit: add }, expect, onProgress: () => undefined };
     const body = text.replaceAll(/(?<=")[\w/]+\.(bin|wasm|zkey)(?=")/g, (name) => join(this.#folder, name));
@@ -306,7 +313,7 @@ test.each([...others, ...Object.keys(STAGES)])(
   },
 );
 
-test("the requests of worker-protocol.md succeed, except the completion, whose proof is left out", async () => {
+test("the requests in worker-protocol.md succeed (skipping the completion, which omits its proof)", async () => {
   const { vk_hash } = await client.circuits.put("program", {
     system: "sp1",
     program_vkey: `0x00${"1".repeat(62)}`,

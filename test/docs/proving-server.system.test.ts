@@ -1,4 +1,4 @@
-/** The examples of proving-server.md, as the page has them, with a real cluster and pool. */
+/** Runs the examples in proving-server.md as written, against a real cluster and pool. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -22,7 +22,10 @@ import { examplesOf } from "./examples.ts";
 const example = (wanted: string) =>
   examplesOf("proving-server").find(({ language }) => language === wanted)?.text ?? "";
 const folder = mkdtempSync(join(tmpdir(), "troika server "));
-/** The lock stands for a key that fits into the memory only once. A second program makes its task fail. */
+/**
+ * A fake prover whose lock simulates a key so large that only one fits in memory. If a second instance runs
+ * at the same time, its task fails.
+ */
 const PROVER = `#!/usr/bin/env python3
 import fcntl, json, sys
 key = open(__file__)
@@ -67,7 +70,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-test("the handler answers with a proof, with 422 for a bad input, and with 503 at its deadline, and keeps no task without a proof", async () => {
+test("the handler returns a proof, 422 for bad input or 503 at its deadline, and deletes unproved tasks", async () => {
   const source = example("js")
     .replace(/^import .*/, "")
     .replace("export ", "return ");
@@ -93,7 +96,7 @@ test("the handler answers with a proof, with 422 for a bad input, and with 503 a
   expect((await prove({ p: 2, s: 4 })).status).toBe(200);
 });
 
-test("each task gets its callback, and one that is refused stays pending", async () => {
+test("each task triggers its callback, and a rejected callback stays pending", async () => {
   const received: Record<string, unknown> = {};
   const server = createServer(async (request, response) => {
     received[request.url ?? ""] = await json(request);
@@ -116,7 +119,7 @@ test("each task gets its callback, and one that is refused stays pending", async
   expect(stdout.trim()).toBe(Object.keys(pending)[0]);
 });
 
-test("programs with the same invented GPU are never loaded together", async () => {
+test("programs that share a made-up GPU name are never loaded at the same time", async () => {
   const { items } = await client.tasks.batch(
     ["register", "disclose", "register", "disclose"].map((circuit, n) => ({ circuit, input: { n } })),
   );

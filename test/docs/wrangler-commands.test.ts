@@ -1,10 +1,13 @@
-/** Without `--config`, wrangler prefers the JSON configuration of any parent folder, which belongs to another Worker. */
+/**
+ * Checks that the wrangler commands we show to users include `--config`. Without it, wrangler prefers a JSON
+ * configuration in any parent directory, which would belong to a different Worker.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 const ROOT = new URL("../../", import.meta.url);
 
-test("every wrangler command that users are told to run names its configuration", () => {
+test("every wrangler command that users are told to run includes --config", () => {
   const files = ["docs", "cli", "src/router", "deploy"]
     .flatMap((folder) =>
       readdirSync(new URL(folder, ROOT), { recursive: true }).map((name) => `${folder}/${name}`),

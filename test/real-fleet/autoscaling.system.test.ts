@@ -1,6 +1,6 @@
 /**
- * An autoscaler that reads only `troika_circuit_wanted_slots` starts real pools, as a ScaledJob of KEDA does: as many as the gauge
- * asks for, less those that still run. It never stops one. KEDA itself does not run here.
+ * Tests autoscaling with real pools and a simulated KEDA ScaledJob. The autoscaler reads only
+ * `troika_circuit_wanted_slots`, starts pools until that many are running, and never stops one.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -28,7 +28,7 @@ async function sample(series: string): Promise<number> {
   return Number(line.split(" ").at(-1));
 }
 
-test("a fleet that follows the gauge grows from zero, loses machines at short notice, proves all tasks and ends", async (context) => {
+test("an autoscaled fleet grows from zero, survives preemptions, proves all tasks and scales back to zero", async (context) => {
   const fleet = await startFleet({ url: cluster.url }, context);
   const wanted = () => sample(`troika_circuit_wanted_slots{circuit="${fleet.circuit}"}`);
   const machines: Machine[] = [];
@@ -53,7 +53,7 @@ test("a fleet that follows the gauge grows from zero, loses machines at short no
   async function scale(): Promise<number> {
     const slots = await wanted();
     while (running() < Math.min(slots, POOLS_MAX)) {
-      // The first machines are in the middle of a proof at their notice. The others prove for longer than they may be idle.
+      // The first machines are preempted mid-proof. On the others, a proof takes longer than IDLE_EXIT_MS.
       const is_spot = machines.length < PREEMPTED;
       const env = {
         WORKER_ID: `machine-${machines.length}`,
@@ -79,7 +79,7 @@ test("a fleet that follows the gauge grows from zero, loses machines at short no
     expect(await fleet.client.tasks.get(task_id)).toMatchObject({ status: "completed", attempts_spent: 0 });
     attempts.push(...(await fleet.outcomes(task_id)));
   }
-  // A lease expires as missing if its worker's socket outlasted its last heartbeat.
+  // A lease expires as "missing" instead if the worker's socket stayed open after its last heartbeat.
   const lost = attempts.filter((outcome) => outcome === "worker-lost" || outcome === "missing");
   expect(lost, attempts.join()).toHaveLength(PREEMPTED);
   for (const { log } of machines.slice(PREEMPTED)) {

@@ -1,4 +1,7 @@
-/** All incidents together. `SEED` chooses their order and their victims; the timing of real processes is not repeatable. */
+/**
+ * Puts one fleet through a series of different incidents. `SEED` determines their order and the affected
+ * machines, but the timing of real processes isn't reproducible.
+ */
 import { expect, test } from "vitest";
 import { leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { ZKVM_WORKER } from "../proofs/registered/fixtures.ts";
@@ -8,7 +11,7 @@ import { type Machine, PROVE, startFleet, until } from "./fleet.ts";
 const SEED = Number(process.env.SEED ?? 1);
 const TASKS_PER_INCIDENT = 20;
 const SECRET = "marked-secret";
-/** Stays between proofs, and is in the middle of one for as long as `finish` is missing. */
+/** A long-running prover that blocks mid-proof until the `finish` file exists. */
 const PROGRAM = `while read -r input; do
   grep -q ${SECRET} "$input" || exit 65
   echo $$ >> "$HOME/starts"
@@ -16,7 +19,7 @@ const PROGRAM = `while read -r input; do
   ${PROVE}
 done`;
 
-test(`three pools prove 200 tasks through cut links, restarts, kills, bucket errors and failovers (seed ${SEED})`, {
+test(`three pools prove 200 tasks despite disconnects, restarts, kills, bucket errors and failovers (seed ${SEED})`, {
   timeout: 300_000,
 }, async (context) => {
   const random = new Random(SEED);
@@ -34,7 +37,7 @@ test(`three pools prove 200 tasks through cut links, restarts, kills, bucket err
     for (const machine of machines) machine.finish();
   };
 
-  /** Each begins while all machines are proving. */
+  /** The incidents to inject. Each one starts while all machines are proving. */
   const incidents: readonly ((victim: Machine, tasks: readonly string[]) => Promise<void>)[] = [
     async function cutLink({ link }, tasks) {
       link.cut(random.pick([0, 403, 429, 502]) || undefined);
@@ -59,7 +62,8 @@ test(`three pools prove 200 tasks through cut links, restarts, kills, bucket err
     async function bucketErrors() {
       const statuses = Array.from({ length: 12 }, () => random.pick([408, 429, 500, 503]));
       bucket.cuts.push(0, 5, 9);
-      // Most files are prefetched by now. If one download got all errors, its pauses would add up to more than a minute.
+      // Limit the errors per file. Most files have been prefetched by now, and if one download received every
+      // error, its backoff would add up to more than a minute.
       const refused: string[] = [];
       bucket.answer = (path, response) => {
         if (statuses.length === 0 || refused.filter((one) => one === path).length === 3) return false;

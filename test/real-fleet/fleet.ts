@@ -1,6 +1,7 @@
 /**
- * Machines that run `troika pool` as a process, a bucket, and a program of their own in a real cluster. Their provers are shell
- * scripts that print a prepared SP1 proof, which the cluster verifies. `POOL_CHECKOUT` names another version for the pools.
+ * A test fleet for a real cluster: machines that run `troika pool` as a process, a bucket, and a dedicated
+ * SP1 program. The provers are shell scripts that print a precomputed proof, which the cluster verifies. Set
+ * `POOL_CHECKOUT` to run the pools from a different checkout.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
@@ -22,7 +23,7 @@ const WAIT_MS = 45_000;
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
 export const PROVE = 'echo "$PROOF"';
-/** Proves until the test calls `finish`. */
+/** A prover script that blocks until the test calls `finish`. */
 export const PROVE_SLOWLY = `echo $$ >> "$HOME/starts"; until [ -e "$HOME/finish" ]; do sleep 0.1; done; ${PROVE}`;
 
 export const until = <Value>(what: string, condition: () => Value | Promise<Value>) =>
@@ -30,11 +31,11 @@ export const until = <Value>(what: string, condition: () => Value | Promise<Valu
 
 export interface MachineOptions {
   readonly env?: NodeJS.ProcessEnv;
-  /** More fields of the command. */
+  /** Extra fields for the command's entry in the provers file. */
   readonly command?: object;
-  /** Sent to the bucket. */
+  /** Headers that the pool sends to the bucket. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** In place of the fleet's program. */
+  /** The circuits to prove. Defaults to the fleet's program. */
   readonly circuits?: readonly string[];
 }
 
@@ -86,7 +87,7 @@ export class Machine {
     await until(`the pool logs "${text}"`, () => this.log.split(text).length > times);
   }
 
-  /** The process ids of the slow proofs that have begun. */
+  /** The process IDs of the slow proofs that have started. */
   get starts(): readonly number[] {
     const path = join(this.home, "starts");
     return existsSync(path) ? (readFileSync(path, "utf8").match(/\d+/g) ?? []).map(Number) : [];
@@ -100,7 +101,7 @@ export class Machine {
     writeFileSync(join(this.home, "finish"), "");
   }
 
-  /** Proofs are slow again, and none has begun. */
+  /** Undoes `finish`, so that proofs block again, and clears `starts`. */
   reset(): void {
     for (const name of ["finish", "starts"]) rmSync(join(this.home, name), { force: true });
   }
@@ -112,7 +113,7 @@ export class Machine {
         .map(({ parentPath, name }) => join(parentPath, name))
         .filter((path) => readFileSync(path).includes(text));
     } catch (error) {
-      // The directory of a killed pool is removed while this looks at it, and then the listing is out of date.
+      // A killed pool's directory may be removed during the scan, which makes the listing stale. Scan again.
       if ((error as NodeJS.ErrnoException).code !== "ENOENT" || !existsSync(this.home)) throw error;
       return this.filesWith(text);
     }
@@ -129,9 +130,9 @@ export interface Fleet {
   readonly circuit: string;
   readonly client: Client;
   readonly bucket: FileServer;
-  /** Registers one more program. */
+  /** Registers an additional SP1 program, and returns its circuit name. */
   program(): Promise<string>;
-  /** Its pool is not started yet. */
+  /** Creates a machine with the given prover script, without starting its pool. */
   machine(script: string, options?: MachineOptions): Promise<Machine>;
   /** Puts an input into the bucket. */
   file(content?: string): { readonly url: string; readonly sha256: string; readonly bytes: number };

@@ -1,4 +1,4 @@
-/** Ordinary incidents, one at a time, with pools as processes and a real cluster. */
+/** Tests common incidents one at a time, using real pool processes and a real cluster. */
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -25,7 +25,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** Leaves a proof that the cluster has not seen. */
+/** Kills the pool after it has finished a proof, but before it can deliver it. */
 async function killAfterProof(machine: Machine): Promise<void> {
   await machine.proves();
   machine.link.cut();
@@ -35,12 +35,13 @@ async function killAfterProof(machine: Machine): Promise<void> {
   machine.link.mend();
 }
 
-describe.concurrent("work that is done is kept", () => {
-  test("a pool whose socket dies silently connects again and pulls", async (context) => {
+describe.concurrent("incidents don't lose work", () => {
+  test("a pool reconnects and pulls after its socket dies silently", async (context) => {
     const fleet = await startFleet(at, context);
     const machine = (await fleet.machine(PROVE)).start();
     await until("the socket is open", () => machine.link.sockets > 0);
-    // This ends the long pull from before the socket was open. The delay lets the last pulls pass.
+    // The first task completes the long poll that started before the socket opened. The second is delayed so
+    // that any remaining pulls finish before it is due.
     await fleet.ended(await fleet.submit());
     machine.link.silence();
     expect(await fleet.ended(await fleet.submit({ delay_ms: 2_000 }))).toMatchObject(UNHARMED);
@@ -75,7 +76,7 @@ describe.concurrent("work that is done is kept", () => {
     await until("the spool is empty", () => machine.spooled.length === 0);
   });
 
-  test("a proof of a program with troika/pool survives kill -9", async (context) => {
+  test("a proof made through the troika/pool library survives kill -9", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit();
     const program = `
@@ -89,7 +90,7 @@ describe.concurrent("work that is done is kept", () => {
     expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
   });
 
-  test("a token is replaced during a proof", async (context) => {
+  test("rotating the token during a proof doesn't lose the proof", async (context) => {
     const directory = mkdtempSync(join(tmpdir(), "troika-tokens-"));
     const file = join(directory, "tokens.json");
     const token = async (...args: readonly string[]) =>
@@ -122,7 +123,7 @@ describe.concurrent("work that is done is kept", () => {
       machine.finish();
       return renewed;
     }
-    // During the overlap, the pool needs no new token.
+    // The old token remains valid during the overlap.
     await rotateAndFinish();
     expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
     expect(machine.starts).toHaveLength(1);
@@ -136,7 +137,7 @@ describe.concurrent("work that is done is kept", () => {
     expect(machine.starts).toHaveLength(1);
   });
 
-  test("pages of a proxy do not end a pool that registers", async (context) => {
+  test("a pool survives a proxy's error pages during registration", async (context) => {
     const fleet = await startFleet(at, context);
     const machine = await fleet.machine(PROVE, { env: { CIRCUITS: `range,${fleet.circuit}` } });
     machine.start();
@@ -153,8 +154,8 @@ describe.concurrent("work that is done is kept", () => {
   });
 });
 
-describe.concurrent("a task does not pay for a machine's fault", () => {
-  test("stale credentials of one pool fail no task while the other is busy", async (context) => {
+describe.concurrent("machine faults don't count against tasks", () => {
+  test("one pool's stale credentials don't fail tasks while the other pool is busy", async (context) => {
     const fleet = await startFleet(at, context);
     fleet.bucket.answer = (_, response) =>
       response.req.headers.authorization === "stale" && Boolean(response.writeHead(403).end());
@@ -171,7 +172,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
-  test("a download outlasts errors of the bucket within its lease", async (context) => {
+  test("a download retries bucket errors within the same lease", async (context) => {
     const fleet = await startFleet(at, context);
     fleet.bucket.answer = (_, response) =>
       fleet.bucket.requests.length <= 4 && Boolean(response.writeHead(503).end());
@@ -181,7 +182,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     expect(await fleet.outcomes(task_id)).toEqual(["completed"]);
   });
 
-  test("SIGTERM for pool and prover together releases the task", async (context) => {
+  test("sending SIGTERM to both the pool and its prover releases the task", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit({ max_attempts: 1 });
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
@@ -191,7 +192,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     expect(await fleet.outcomes(task_id)).toEqual(["released"]);
   });
 
-  test("a duplicate gives the open task its renewed URL", async (context) => {
+  test("resubmitting an unfinished task updates its input URL", async (context) => {
     const fleet = await startFleet(at, context);
     const input = fleet.file();
     const task_id = await fleet.submit({ input: { ...input, url: `${input.url}?expired` } });
@@ -200,7 +201,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
-  test("a task that kills the only machine ends, with the last line of a long stderr", async (context) => {
+  test("a task that crashes the only prover fails, and its error includes the last line of a long stderr", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit({ max_attempts: 1 });
     (await fleet.machine("seq 5000 >&2; echo the cause >&2; kill -KILL $$")).start();
@@ -210,7 +211,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
     });
   });
 
-  test("a pool runs only as many proofs as fit its memory", async (context) => {
+  test("a pool runs only as many proofs as fit in its memory", async (context) => {
     const fleet = await startFleet(at, context);
     const { artifacts, signals } = registerPreimage(fleet.bucket, "large");
     const definition = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
@@ -227,7 +228,7 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
       })
     ).start();
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
-    // A pool with room for both asks for both in one pull.
+    // With enough memory for both tasks, the pool would have leased them in a single pull.
     const attempts = await Promise.all(
       tasks.map(async (task_id) => (await fleet.client.tasks.attempts(task_id)).items[0]),
     );
@@ -238,8 +239,8 @@ describe.concurrent("a task does not pay for a machine's fault", () => {
   });
 });
 
-describe.concurrent("operators", () => {
-  test("find a secret in no file or log after its attempt, also after kill -9", async (context) => {
+describe.concurrent("operating a pool", () => {
+  test("no file or log contains a private input after its attempt, even after kill -9", async (context) => {
     const fleet = await startFleet(at, context);
     const secret = "marked-secret-4711";
     const task_id = await fleet.submit({ input: fleet.file(secret) });
@@ -263,14 +264,14 @@ describe.concurrent("operators", () => {
     expect(machine.log).not.toContain(secret);
   });
 
-  test("find no secret after a second Ctrl-C, nor beside a spooled proof", async (context) => {
+  test("no private input is left behind after a second Ctrl-C, or alongside a spooled proof", async (context) => {
     const fleet = await startFleet(at, context);
     const secret = "marked-secret-0815";
     await fleet.submit({ input: { secret } });
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { DRAIN_MS: "600000" } })).start();
     await machine.proves();
     expect(machine.filesWith(secret)).toHaveLength(1);
-    // Under npm, the first Ctrl-C arrives twice. The next one counts once a second has passed.
+    // Under npm, the first Ctrl-C arrives twice, so the pool ignores repeated signals for one second.
     const first = machine.stop("SIGINT");
     await machine.logs(" draining ");
     const forwarded = machine.stop("SIGINT");
@@ -285,7 +286,7 @@ describe.concurrent("operators", () => {
     expect(machine.log).not.toContain(secret);
   });
 
-  test("drain the commands of a pool by its id", async (context) => {
+  test("draining a pool by its ID also drains its command workers", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit();
     const machine = (await fleet.machine(PROVE_SLOWLY, { env: { WORKER_ID: "gpu.1" } })).start();
@@ -303,7 +304,7 @@ describe.concurrent("operators", () => {
     expect(machine.starts).toHaveLength(1);
   });
 
-  test("label a machine, and limit the proofs of all its commands and pools", async (context) => {
+  test("LABELS labels a machine, and MAX_PROOFS applies across all its commands and pools", async (context) => {
     const fleet = await startFleet(at, context);
     const circuits = [fleet.circuit, await fleet.program(), await fleet.program()];
     const env = {
@@ -312,7 +313,7 @@ describe.concurrent("operators", () => {
       TAKEN: join(cluster.directory, "taken"),
     };
     const alone = `mkdir "$TAKEN" || exit 65; ${PROVE_SLOWLY}; rmdir "$TAKEN"`;
-    // Only Linux has locks between pools.
+    // Locking between pools works only on Linux.
     const shares = process.platform === "linux" ? [circuits.slice(0, 2), circuits.slice(2)] : [circuits];
     const pools = await Promise.all(
       shares.map((circuits) => fleet.machine(alone, { env, circuits, command: { slots: 2 } })),
@@ -321,7 +322,7 @@ describe.concurrent("operators", () => {
       [...circuits, ...circuits].map((name) => fleet.submit({ requires: { gpu: "RTX 4090" } }, name)),
     );
     for (const pool of pools) pool.start();
-    // A second proof would fail for good, so its task would never wait.
+    // A second concurrent proof would fail permanently, so this condition would never be met.
     await until("one task is proved, and all others wait for room", async () => {
       const waits = await Promise.all(
         tasks.map(async (id) => (await fleet.client.tasks.get(id)).waiting?.for),

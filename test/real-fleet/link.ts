@@ -1,16 +1,18 @@
-/** The network between one pool and the cluster. */
+/** A TCP proxy between one pool and the cluster, used to inject network faults. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
 export interface Link {
   readonly url: string;
   target: string;
-  /** Open WebSockets. */
+  /** The number of open WebSockets. */
   readonly sockets: number;
-  /** Breaks all connections. New ones break too, or get a proxy's page with this status. */
+  /**
+   * Drops all connections. New ones are dropped too, or receive a proxy's error page if `status` is given.
+   */
   cut(status?: number): void;
   mend(): void;
-  /** WebSockets stay open at both ends, and carry nothing any more. */
+  /** Stops forwarding data on the open WebSockets, without closing either end. */
   silence(): void;
   close(): void;
 }

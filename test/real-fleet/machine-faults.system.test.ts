@@ -1,4 +1,7 @@
-/** Machines restart, fill their disks and go offline, with pools as processes and a real cluster. No task pays for it. */
+/**
+ * Checks that tasks aren't penalized when machines restart, fill their disks or go offline. These tests use
+ * real pool processes and a real cluster.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -27,7 +30,10 @@ afterAll(() => cluster.stop());
 const submitMany = (fleet: Fleet, length: number) =>
   Promise.all(Array.from({ length }, () => fleet.submit({ max_attempts: 1 })));
 
-/** This includes the start of a pool, and the pauses of a worker that keeps failing. */
+/**
+ * Waits until every task has a failed attempt. The timeout allows for pool startup and a failing worker's
+ * backoff.
+ */
 const haveFailed = (fleet: Fleet, tasks: readonly string[]) =>
   eventually(
     "each task has failed",
@@ -35,8 +41,8 @@ const haveFailed = (fleet: Fleet, tasks: readonly string[]) =>
     90_000,
   );
 
-describe.concurrent("a machine's fault", () => {
-  test("the tasks of a large machine wait while it restarts beside a small one", async (context) => {
+describe.concurrent("machine faults", () => {
+  test("tasks that are too big for a small machine wait for the large one to come online", async (context) => {
     const fleet = await startFleet(at, context);
     const tasks = await submitMany(fleet, 9);
     (await fleet.machine(TOO_SMALL)).start();
@@ -56,12 +62,13 @@ describe.concurrent("a machine's fault", () => {
     }
     large.finish();
     expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
-    // The large machine prefetches the task, and gives it up for an idle one that has not tried it.
+    // Ignore releases: the large machine prefetches the task, but yields it to an idle one that hasn't tried
+    // it.
     const tried = (await fleet.outcomes(task_id)).filter((outcome) => outcome !== "released");
     expect(tried).toEqual(["failed", "failed", "completed"]);
   });
 
-  test("tasks outlast the full disk of the only prover, and say so at once", async (context) => {
+  test("tasks survive a full disk on the only prover, and troika watch reports the cause immediately", async (context) => {
     const fleet = await startFleet(at, context);
     const machine = await fleet.machine(UNLESS_FULL);
     writeFileSync(join(machine.home, "full"), "");
@@ -80,7 +87,7 @@ describe.concurrent("a machine's fault", () => {
     for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
-  test("a worker whose disk was full takes its tasks again after a proof, while the other is busy", async (context) => {
+  test("a worker that recovers from a full disk retries its failed tasks while the other worker is busy", async (context) => {
     const fleet = await startFleet(at, context);
     await fleet.submit();
     await (await fleet.machine(PROVE_SLOWLY, { env: { PREFETCH: "0" } })).start().proves();
@@ -94,7 +101,7 @@ describe.concurrent("a machine's fault", () => {
       expect(await fleet.ended(task_id)).toMatchObject(UNHARMED);
   });
 
-  test("a result that waited offline completes a task that has failed elsewhere", async (context) => {
+  test("a late result from an offline pool completes a task that has failed elsewhere", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit({ max_attempts: 1 });
     const away = (await fleet.machine(PROVE_SLOWLY)).start();
@@ -108,7 +115,7 @@ describe.concurrent("a machine's fault", () => {
     expect(await fleet.client.tasks.get(task_id)).toMatchObject({ status: "completed" });
   });
 
-  test("a proof that hangs shows in a gauge, and ends by a limit that its circuit gets later", async (context) => {
+  test("a hung proof shows up in a gauge, and times out when a limit is added to its circuit", async (context) => {
     const fleet = await startFleet(at, context);
     const task_id = await fleet.submit({ max_attempts: 1 });
     await (await fleet.machine(PROVE_SLOWLY)).start().proves();
@@ -127,7 +134,7 @@ describe.concurrent("a machine's fault", () => {
   });
 });
 
-test("a backlog outlasts the only machine while it exits with 1, and the error is shown at once", async (context) => {
+test("a backlog survives while the only prover exits with 1, and the error is shown immediately", async (context) => {
   const fleet = await startFleet(at, context);
   const machine = await fleet.machine(
     `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
@@ -150,7 +157,7 @@ test("a backlog outlasts the only machine while it exits with 1, and the error i
   for (const task_id of tasks) expect(await fleet.ended(task_id)).toMatchObject({ status: "completed" });
 });
 
-test("submit --each says that its tasks wait for the repair of a prover", async (context) => {
+test("submit --each reports that its tasks are waiting for a broken prover to be fixed", async (context) => {
   const fleet = await startFleet(at, context);
   const machine = await fleet.machine(
     `if [ -e "$HOME/broken" ]; then echo driver mismatch >&2; exit 1; fi; ${PROVE}`,
@@ -174,7 +181,7 @@ test("submit --each says that its tasks wait for the repair of a prover", async 
   expect(output).toContain("4 of 4 results");
 });
 
-test("a small worker repeats none of 1,500 tasks that wait for the busy large one", async (context) => {
+test("a small worker doesn't retry any of the 1,500 tasks that are waiting for a busy large worker", async (context) => {
   // These workers must stay active without heartbeats.
   const variables = { ...LONG_LEASES, REPLICAS: "1", MACHINE_FAULT_WAIT_MS: "86400000" };
   const own = await startCluster({ variables }, ZKVM_WORKER);
@@ -192,7 +199,7 @@ test("a small worker repeats none of 1,500 tasks that wait for the busy large on
   for (let round = 0; round < 15; round++) {
     const items = Array.from({ length: 100 }, (_, nth) => ({ circuit, input: { round, nth } }));
     await client.tasks.batch(items);
-    // A restart ends the worker's pause.
+    // Simulate a restart, which unpauses the failing worker.
     await client.workers.register({ ...small, boot_id: `boot-${round}` });
     const pulled = await client.workers.pull("small", { boot_id: `boot-${round}`, max: 100 });
     for (const { task_id } of pulled) seen.add(task_id);

@@ -1,4 +1,6 @@
-/** What a pool does when its machine, its bucket or its cluster is in trouble, and how it keeps its provers busy. */
+/**
+ * Tests how a pool handles problems with its machine, bucket or cluster, and how it keeps its provers busy.
+ */
 import { randomUUID } from "node:crypto";
 import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,9 +20,12 @@ import { openWorkshop, type RunningPool, resident, script, type Workshop } from 
 
 const variables = { LEASE_MS: "3000" };
 const UNHARMED = { status: "completed", attempts_spent: 0 };
-/** Each result differs, because the cluster needs no upload of bytes that it has. */
+/**
+ * A prover script that writes a unique result, because the upload is skipped if the cluster already has the
+ * same bytes.
+ */
 const PROVE = 'echo $TROIKA_TASK_ID > "$0"';
-/** Proves until there is a file with the name of the task. */
+/** A prover script that blocks until a file named after the task exists. */
 const PROVE_SLOWLY = `echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/$TROIKA_TASK_ID ]; do sleep 0.1; done; ${PROVE}`;
 
 let cluster: Cluster;
@@ -56,7 +61,7 @@ function directoryFor(context: TestContext): string {
   return directory;
 }
 
-/** What `troika workers` shows of a pool. */
+/** Returns the output of `troika workers` for one pool. */
 async function shown({ client }: Workshop, pool: RunningPool): Promise<string> {
   const { items } = await client.workers.list();
   return workerTable(items.filter(({ worker_id }) => worker_id.startsWith(pool.worker_id)));
@@ -67,9 +72,9 @@ const shows = ({ client }: Workshop, task_id: string, text: string) =>
     JSON.stringify(await client.tasks.get(task_id)).includes(text),
   );
 
-describe.concurrent("a machine that knows that it cannot work takes no work", () => {
+describe.concurrent("a machine with a known problem doesn't take tasks", () => {
   test.for(["AllocError", "malloc failed", "no CUDA-capable device is detected"])(
-    "stderr with %j spends no attempt",
+    "a failure with %j on stderr doesn't use up an attempt",
     async (stderr, context) => {
       const shop = await open(context);
       const task_id = await shop.submit(shop.name, { max_attempts: 1 });
@@ -80,7 +85,7 @@ describe.concurrent("a machine that knows that it cannot work takes no work", ()
     },
   );
 
-  test("a circuit that needs 2.4 times MEMORY_GB is not announced", async (context) => {
+  test("a circuit that needs 2.4 times MEMORY_GB isn't advertised", async (context) => {
     const shop = await open(context);
     const { artifacts, signals } = registerPreimage(shop.bucket, "large");
     const body = JSON.stringify({ system: "groth16", verifying_key, signals, artifacts });
@@ -106,7 +111,7 @@ describe.concurrent("a machine that knows that it cannot work takes no work", ()
     expect(await shown(shop, pool)).not.toContain("chmod");
   });
 
-  test("a disk that breaks costs one try, and the machine comes back with it", async (context) => {
+  test("a broken disk causes only one failure, and the machine resumes once it is fixed", async (context) => {
     const shop = await open(context);
     const ARTIFACTS_DIR = join(directoryFor(context), "cache");
     const pool = await shop.pool({ [shop.name]: script(PROVE) }, { env: { ARTIFACTS_DIR, PREFETCH: "0" } });
@@ -124,7 +129,7 @@ describe.concurrent("a machine that knows that it cannot work takes no work", ()
     { exit: 71, errors: 1 },
     { exit: 1, errors: 3 },
   ])(
-    "a program that answers exit $exit from its third proof on is restarted",
+    "a long-running program that keeps reporting exit $exit after two proofs is restarted",
     async ({ exit, errors }, context) => {
       const shop = await open(context);
       const answer = `n=$((n + 1)); if [ $n -gt 2 ]; then echo '{"error":"broken","exit":${exit}}'; else echo result > "$output"; echo {}; fi`;
@@ -144,8 +149,8 @@ describe.concurrent("a machine that knows that it cannot work takes no work", ()
   });
 });
 
-describe.concurrent("a result is kept until the cluster has it, or its task cannot use it", () => {
-  test("a pool that runs through a restore keeps its results and goes on proving", async (context) => {
+describe.concurrent("a result is retained until it is delivered or no longer needed", () => {
+  test("a pool retains its results and keeps proving during a restore", async (context) => {
     const [lost, founded] = await Promise.all([
       ownCluster(context, { variables }),
       ownCluster(context, { variables }),
@@ -185,12 +190,13 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     await until("the spool is empty", () => readdirSync(join(pool.home, "cache/spool")).length === 0);
   });
 
-  test("the proof of a task that was cancelled and deleted is stopped", async (context) => {
+  test("canceling and deleting a task stops its proof", async (context) => {
     const shop = await open(context);
     const task_id = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
     await begins(pool, task_id);
-    // Only a heartbeat tells the pool which cluster it works for. Without that, it takes an unknown lease for the sign of a restore.
+    // The pool learns the cluster's identity only from a heartbeat. Until then, it would treat an unknown
+    // lease as a sign that the cluster is being restored.
     await until(
       "a heartbeat has listed the lease",
       async () => (await shop.client.tasks.get(task_id)).status === "in_progress",
@@ -200,7 +206,7 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     await logs(pool, "told to stop");
   });
 
-  test("results that the store refuses block no slot, show the reason, and end with a cancellation", async (context) => {
+  test("results rejected by the store don't block slots, report the reason, and are deleted on cancellation", async (context) => {
     const shop = await open(context);
     let refuses = true;
     const refusal = { code: "not-available", detail: "the store is over its quota", retryable: true };
@@ -222,7 +228,7 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     for (const task_id of others) expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
   });
 
-  test("a cancellation also ends the delivery of a refused result that an earlier pool has left", async (context) => {
+  test("canceling a task also stops the delivery of a rejected result spooled by an earlier pool", async (context) => {
     const shop = await open(context);
     const { client, name } = shop;
     const [cancelled, wanted] = [await shop.submit(name), await shop.submit(name)];
@@ -260,7 +266,7 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     expect(await shop.ended(wanted)).toMatchObject(UNHARMED);
   });
 
-  test("a pool takes tasks while the store refuses a result of an earlier pool, and does not prove that one again", async (context) => {
+  test("a pool takes new tasks while the store rejects an earlier pool's result, and doesn't redo that proof", async (context) => {
     const shop = await open(context);
     const { client, name } = shop;
     const task_id = await shop.submit(name);
@@ -297,7 +303,7 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
     await until("the spool is empty", () => readdirSync(SPOOL_DIR).length === 0);
   });
 
-  test("a result of 0 bytes is no proof, unless the entry allows it", async (context) => {
+  test("an empty result is rejected unless empty_output is set", async (context) => {
     const shop = await open(context);
     const allowed = await shop.circuit();
     const tasks = [await shop.submit(shop.name, { max_attempts: 1 }), await shop.submit(allowed)];
@@ -312,8 +318,8 @@ describe.concurrent("a result is kept until the cluster has it, or its task cann
   });
 });
 
-describe.concurrent("transfers hold no slot", () => {
-  test("the next input arrives during a proof, and its task waits beyond its time limit without harm", async (context) => {
+describe.concurrent("transfers don't occupy a slot", () => {
+  test("the next input is downloaded during a proof, and the wait doesn't count toward its time limit", async (context) => {
     const shop = await open(context);
     const first = await shop.submit(shop.name);
     const pool = await shop.pool({ [shop.name]: script(PROVE_SLOWLY) });
@@ -333,7 +339,7 @@ describe.concurrent("transfers hold no slot", () => {
     expect(shop.bucket.requests).toHaveLength(1);
   });
 
-  test("a function gets its next input during a proof, too", async (context) => {
+  test("inputs are also prefetched for a prover function", async (context) => {
     const shop = await open(context);
     const tasks = await Promise.all(
       [1, 2].map(() => shop.submit(shop.name, { files: { trace: shop.file() } })),
@@ -380,7 +386,7 @@ describe.concurrent("transfers hold no slot", () => {
     expect(busy.lines("starts")).toEqual([first]);
   });
 
-  test("inputs on a dead host hold no slot while they are retried", async (context) => {
+  test("downloads from a dead host don't occupy a slot while they are retried", async (context) => {
     const shop = await open(context);
     const gone = await startLink(cluster.url);
     gone.close();

@@ -1,4 +1,7 @@
-/** GPUs, paths, downloads and provers files as they are on real machines, with real pools and a real cluster. */
+/**
+ * Tests problems that real machines have with GPUs, paths, downloads and provers files, using real pools and
+ * a real cluster.
+ */
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, rmSync, writeSync } from "node:fs";
@@ -29,7 +32,7 @@ async function open(context: TestContext, url = cluster.url) {
 }
 
 describe.runIf(process.platform === "linux").concurrent("on a real machine", () => {
-  test("a task says which GPU it waits for, and gets it when the other pool's program is idle", async (context) => {
+  test("a task reports which GPU it is waiting for, and gets it once the other pool's program is idle", async (context) => {
     const shop = await open(context);
     const [other, gpus] = [await shop.circuit(), [`GPU-${randomUUID()}`]];
     const slow = 'echo >> ~/begun; until [ -e ~/finish ]; do sleep 0.05; done; echo a > "$output"; echo {}';
@@ -45,7 +48,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     expect(await shop.ended(task_id)).toMatchObject(UNHARMED);
   });
 
-  test("a pool warns of GPUs that it was not given, and proves on the visible ones", async (context) => {
+  test("a pool warns about GPUs outside CUDA_VISIBLE_DEVICES, and can prove on just the visible ones", async (context) => {
     const shop = await open(context);
     const given = [`GPU-${randomUUID()}`, `GPU-${randomUUID()}`];
     const env = { CUDA_VISIBLE_DEVICES: given.join() };
@@ -63,7 +66,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
   });
 
   test.skipIf(!has_python)(
-    "Python's multiprocessing works, and its temporary files go with the attempt",
+    "Python's multiprocessing works, and its temporary files are deleted after the attempt",
     async (context) => {
       const shop = await open(context);
       const program = [
@@ -85,7 +88,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     ["once", [1], "completed"],
     ["twice in different bits", [1, 2], "completed"],
     ["twice in the same bit", [1, 1], "failed"],
-  ] as const)("a download from the store is damaged %s", async ([, bits, status], context) => {
+  ] as const)("handles a download from the store that is corrupted %s", async ([, bits, status], context) => {
     const shop = await open(context);
     const content = `trace ${randomUUID()}`;
     const trace = await shop.client.files.upload(new Blob([content]));
@@ -108,7 +111,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     else expect([task.attempts_spent, pool.lines("seen")]).toEqual([0, [content]]);
   });
 
-  test("a misspelt file in one provers file fails no task, and a task without its file fails at once", async (context) => {
+  test("a misspelled file name in one provers file doesn't fail tasks, but a task missing its file fails immediately", async (context) => {
     const shop = await open(context);
     const entry = (name: string) => ({ run: ["cp", `{file:${name}}`, "{output}"] });
     const submit = (name: string, more = {}) =>
@@ -130,7 +133,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     ]);
   });
 
-  test("a program that ends after every second job costs no attempt", async (context) => {
+  test("a program that exits after every second job doesn't use up attempts", async (context) => {
     const shop = await open(context);
     const prove = 'echo $$ > "$output"; echo {}; n=$((n + 1)); [ $n = 1 ] || { read -r _; exit; }';
     await shop.pool({ [shop.name]: resident("n=0", prove) });
@@ -138,7 +141,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       expect(await shop.ended(await shop.submit(shop.name))).toMatchObject(UNHARMED);
   });
 
-  test("a function that returns before its file is closed has the whole file delivered", async (context) => {
+  test("the complete file is delivered even if a prover function returns before closing it", async (context) => {
     const shop = await open(context);
     const [over, artifacts_dir] = [new AbortController(), mkdtempSync(join(tmpdir(), "troika-library-"))];
     const events: string[] = [];
@@ -165,7 +168,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
     expect(events.filter((event) => ["closed", "proved"].includes(event))).toEqual(["closed", "proved"]);
   });
 
-  test("a result that a restore has lost keeps an idle pool until ten minutes after the import", async (context) => {
+  test("a result whose task was lost in a restore keeps an idle pool running until ten minutes after the import", async (context) => {
     const [backed_up, restored] = [
       await startCluster({ variables: { REPLICAS: "1" } }),
       await startCluster({ variables: { REPLICAS: "1" } }),
@@ -191,7 +194,7 @@ describe.runIf(process.platform === "linux").concurrent("on a real machine", () 
       duration_ms: 1,
     });
 
-    /** Returns whether a pool stays, if it starts so much later. */
+    /** Starts a pool as if `later_ms` had passed, and returns whether it keeps running when idle. */
     async function stays(later_ms: number): Promise<boolean> {
       async function later(...request: Parameters<typeof fetch>): Promise<Response> {
         const response = await fetch(...request);

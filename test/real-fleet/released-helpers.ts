@@ -1,4 +1,7 @@
-/** Part of `npm run trial -- released-pools`: the `job` helpers of the last release under this pool, and these helpers under its pool. */
+/**
+ * Part of `npm run trial -- released-pools`. Tests the last release's `job` helpers with the current pool,
+ * and the current helpers with the last release's pool.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -60,10 +63,14 @@ async function assertEnd(client: Client, circuit: string, input: object, end: Re
   assert.match(`${task.status} ${task.error}`, end);
 }
 
-/** @param release the folder of its checkout */
+/**
+ * Checks that the helpers and the pool are compatible with a release, in both directions.
+ *
+ * @param release The directory in which the release is checked out.
+ */
 export async function checkHelpers(release: URL, note: (text: string) => void): Promise<void> {
   const [theirs, ours] = [fileURLToPath(release), inCheckout("")];
-  // The release's manual has the programs that its users have written.
+  // The examples in the release's READMEs represent the provers that its users have written.
   const source = join(newFolder(), "released");
   for (const language of LANGUAGES) {
     const readme = readFileSync(join(theirs, "clients", language, "README.md"), "utf8");

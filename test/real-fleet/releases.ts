@@ -1,7 +1,10 @@
 /**
- * `npm run trial -- released-pools`: the pool of each release proves for this cluster, and this pool for the cluster of the last release.
- * Each gets a task for its threads, and three for a command that fails once. Then the last release's cluster is upgraded
- * while all these pools fail their tasks. It needs git history, and Python, Rust and Go for the `job` helpers.
+ * Implements `npm run trial -- released-pools`, which tests every released pool against the current cluster,
+ * and the current pool against the last released cluster.
+ *
+ * Each pool gets one task for its built-in prover, and three for a command that fails once. The last released
+ * cluster is then upgraded while these pools keep failing their tasks. The trial needs the git history, as
+ * well as Python, Rust and Go for the `job` helpers.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -25,7 +28,10 @@ import { checkHelpers } from "./released-helpers.ts";
 const { program_vkey, proof, public_values } = sp1Fixture("6.1");
 
 const newFolder = () => directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-releases-")));
-/** The first release has its command line elsewhere, and proves only with threads. */
+/**
+ * Returns whether a checkout's pool can run commands. The first release has no `cli` directory, and has only
+ * the built-in prover.
+ */
 const hasCommands = (checkout: URL) => existsSync(new URL("cli", checkout));
 
 function startPool(checkout: URL, url: string, circuit: string, run: readonly string[]) {
@@ -45,7 +51,7 @@ function startPool(checkout: URL, url: string, circuit: string, run: readonly st
   return endsWithUs(spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"] }));
 }
 
-/** @param checkout whose pool proves */
+/** Checks that the pool from `checkout` can prove tasks for a cluster that runs `worker`. */
 async function proves(checkout: URL, worker: URL): Promise<void> {
   const cluster = await startCluster({}, worker);
   try {
@@ -77,7 +83,10 @@ async function proves(checkout: URL, worker: URL): Promise<void> {
   }
 }
 
-/** Each pool has a circuit of its own, whose prover is broken until after the upgrade. */
+/**
+ * Checks that failing tasks survive a cluster upgrade. Each pool has its own circuit, whose prover is fixed
+ * only after the upgrade.
+ */
 async function finishesAfterUpgrade(checkouts: readonly URL[], worker: URL): Promise<void> {
   const cluster = await startWorkerd({}, [], worker);
   const client = createClient({ url: cluster.url });

@@ -1,4 +1,7 @@
-/** A pool's process under npm, a terminal and its systemd unit. systemd itself does not run here. */
+/**
+ * Tests how the pool process behaves under npm, in a terminal and with its systemd unit's settings. The tests
+ * don't run systemd itself.
+ */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -18,7 +21,7 @@ const settings = (name: string): readonly string[] =>
     ([, value = ""]) => value,
   );
 
-test("the unit loads CUDA's kernel module with full privileges, and starts without that tool too", () => {
+test("the unit runs nvidia-modprobe with full privileges, and still starts if it is missing", () => {
   // With NoNewPrivileges, CUDA cannot run the setuid program itself. "+" lifts the restrictions, and "-" ignores a failure.
   expect(settings("NoNewPrivileges")).toEqual(["yes"]);
   expect(settings("ExecStartPre")).toEqual([expect.stringMatching(/^-\+.*nvidia-modprobe -c0 -u/)]);
@@ -31,7 +34,10 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** Runs the shell's command in a process group of its own, in a project that has Troika, until its pool proves. */
+/**
+ * Runs a shell command in its own process group, in a project with Troika installed. Resolves once the
+ * command's pool has started a proof.
+ */
 async function proving(
   context: TestContext,
   command: string,
@@ -44,7 +50,7 @@ async function proving(
   mkdirSync(bin, { recursive: true });
   const launcher = `#!/bin/sh\nexec "${process.execPath}" "${join(CHECKOUT, "cli/troika.js")}" "$@"`;
   writeFileSync(join(bin, "troika"), launcher, { mode: 0o755 });
-  // The shell stays between npm and the pool, as some shells always do.
+  // The trailing `true` keeps a shell process between npm and the pool, as some shells do anyway.
   writeFileSync(
     join(machine.home, "package.json"),
     JSON.stringify({ scripts: { prove: "troika pool; true" } }),
@@ -76,8 +82,8 @@ async function proving(
   return { fleet, machine, child, pid, exited, finishes };
 }
 
-describe.runIf(process.platform === "linux").concurrent("a pool finishes its proof and ends", () => {
-  test("when it is stopped as its unit says", async (context) => {
+describe.runIf(process.platform === "linux").concurrent("a pool finishes its proof and exits", () => {
+  test("when it is stopped the way its systemd unit specifies", async (context) => {
     expect(settings("KillMode")).toEqual(["mixed"]);
     const DRAIN_MS = settings("Environment")
       .join("\n")
@@ -86,16 +92,16 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
     const { machine, child, exited, finishes } = await proving(context, settings("ExecStart").join(), {
       DRAIN_MS,
     });
-    // With `mixed`, only the main process gets SIGTERM, and all that are left after its end get SIGKILL.
+    // With `KillMode=mixed`, only the main process gets SIGTERM. Any that remain after it exits get SIGKILL.
     child.kill("SIGTERM");
     await machine.logs(" draining ");
     await finishes();
     expect(await exited).toEqual([0, null]);
   });
 
-  test("when one stop arrives twice", async (context) => {
+  test("when it receives two signals in quick succession", async (context) => {
     const { machine, child, exited, finishes } = await proving(context, "troika pool");
-    // Two equal signals could merge before the pool sees them.
+    // Use different signals, because identical ones could be coalesced before the pool sees them.
     child.kill("SIGINT");
     child.kill("SIGTERM");
     await machine.logs(" draining ");
@@ -103,7 +109,7 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
     expect(await exited).toEqual([0, null]);
   });
 
-  test("after a Ctrl-C that npm passes on as well", async (context) => {
+  test("after a Ctrl-C that npm also forwards", async (context) => {
     const { machine, child, finishes } = await proving(context, "npx --no -c 'exec troika pool'");
     process.kill(-Number(child.pid), "SIGINT");
     await machine.logs(" draining ");
@@ -111,7 +117,7 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
   });
 
   test.for(["npx --no troika pool", "npm run prove"])(
-    "when only the npm of `%s` is stopped",
+    "when only the npm process of `%s` is stopped",
     async (command, context) => {
       const { machine, child, finishes } = await proving(context, command);
       child.kill("SIGTERM");
@@ -122,7 +128,7 @@ describe.runIf(process.platform === "linux").concurrent("a pool finishes its pro
 });
 
 test.runIf(process.platform === "linux")(
-  "under nohup, a pool outlives its npm and the terminal",
+  "under nohup, a pool outlives npm and the terminal",
   async (context) => {
     const { fleet, machine, child, exited } = await proving(
       context,
@@ -130,7 +136,7 @@ test.runIf(process.platform === "linux")(
     );
     process.kill(-Number(child.pid), "SIGHUP");
     await exited;
-    // The pool would have noticed the end of npm by now.
+    // Give the pool enough time to notice that npm has exited.
     await sleep(1_500);
     machine.finish();
     expect(await fleet.ended(await fleet.submit())).toMatchObject({ status: "completed" });
@@ -138,6 +144,6 @@ test.runIf(process.platform === "linux")(
 );
 
 const verified = spawnSync("systemd-analyze", ["verify", UNIT], { encoding: "utf8" });
-test.skipIf(verified.error !== undefined)("systemd finds no fault in the unit", () => {
+test.skipIf(verified.error !== undefined)("systemd-analyze accepts the unit", () => {
   expect([verified.status, verified.stderr]).toEqual([0, ""]);
 });

@@ -1,4 +1,4 @@
-/** A real pool on a real disk of 20 MB, and with downloads that crawl. Mounting the disk needs root. */
+/** Tests a real pool with a 20 MB disk, and with very slow downloads. Mounting the disk requires root. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,7 +32,7 @@ function smallDisk(context: TestContext): string {
   return directory;
 }
 
-describe.concurrent("transfers leave the provers their room and their places", () => {
+describe.concurrent("transfers don't starve provers of disk space or slots", () => {
   test.for([
     ["8 MB, and a result of 7 MB", 8e6, 'sleep 0.5; head -c 7000000 /dev/urandom > "$0"'],
     [
@@ -55,23 +55,26 @@ describe.concurrent("transfers leave the provers their room and their places", (
   test.for([
     ["files", 'head -c 8000000 /dev/urandom > "$0"'],
     ["folders", 'mkdir "$0"; head -c 8000000 /dev/urandom > "$0/proof"'],
-  ])("two sealed %s of 8 MB that end together both complete", async ([, write], context) => {
-    const ARTIFACTS_DIR = smallDisk(context);
-    const shop = await open(context);
-    const { identity, recipient } = await newIdentity();
-    const TROIKA_IDENTITY_FILE = join(ARTIFACTS_DIR, "identity");
-    writeFileSync(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
-    const together = "echo >> ~/written; until [ $(wc -l < ~/written) = 2 ]; do sleep 0.05; done";
-    const entry = script(`${write}; ${together}`, { slots: 2 });
-    await shop.pool({ [shop.name]: entry }, { env: { ARTIFACTS_DIR, TROIKA_IDENTITY_FILE } });
-    const ended = [1, 2].map(async (n) => {
-      const body = await seal(shop.name, { input: { n } }, { recipient, result_to: recipient });
-      return (await shop.ended(await shop.submit(shop.name, body))).status;
-    });
-    expect(await Promise.all(ended)).toEqual(["completed", "completed"]);
-  });
+  ])(
+    "two sealed 8 MB %s that are finished at the same time are both delivered",
+    async ([, write], context) => {
+      const ARTIFACTS_DIR = smallDisk(context);
+      const shop = await open(context);
+      const { identity, recipient } = await newIdentity();
+      const TROIKA_IDENTITY_FILE = join(ARTIFACTS_DIR, "identity");
+      writeFileSync(TROIKA_IDENTITY_FILE, identity, { mode: 0o600 });
+      const together = "echo >> ~/written; until [ $(wc -l < ~/written) = 2 ]; do sleep 0.05; done";
+      const entry = script(`${write}; ${together}`, { slots: 2 });
+      await shop.pool({ [shop.name]: entry }, { env: { ARTIFACTS_DIR, TROIKA_IDENTITY_FILE } });
+      const ended = [1, 2].map(async (n) => {
+        const body = await seal(shop.name, { input: { n } }, { recipient, result_to: recipient });
+        return (await shop.ended(await shop.submit(shop.name, body))).status;
+      });
+      expect(await Promise.all(ended)).toEqual(["completed", "completed"]);
+    },
+  );
 
-  test("a result that the full disk has cut completes no task, although the script exits with 0", async (context) => {
+  test("a result truncated by a full disk doesn't complete the task, even if the script exits with 0", async (context) => {
     const ARTIFACTS_DIR = smallDisk(context);
     const shop = await open(context);
     const entry = { run: ["bash", "-c", 'head -c 30000000 /dev/zero | cat > "$0"; true', "{output}"] };
@@ -83,7 +86,7 @@ describe.concurrent("transfers leave the provers their room and their places", (
     );
   });
 
-  test("all slots prove again when another program has filled the disk and freed it", async (context) => {
+  test("all slots recover after another program temporarily fills the disk", async (context) => {
     const ARTIFACTS_DIR = smallDisk(context);
     const shop = await open(context);
     const prove =
@@ -101,7 +104,7 @@ describe.concurrent("transfers leave the provers their room and their places", (
     expect((await shop.ended(long)).status).toBe("completed");
   });
 
-  test("an urgent input takes the room of prefetched ones", async (context) => {
+  test("an urgent task's input evicts prefetched inputs", async (context) => {
     const ARTIFACTS_DIR = smallDisk(context);
     const shop = await open(context);
     const prove =
@@ -124,7 +127,7 @@ describe.concurrent("transfers leave the provers their room and their places", (
     expect(await starts(3)).toBe(urgent);
   });
 
-  test("a task passes two downloads that bring a byte in three seconds", async (context) => {
+  test("a task overtakes two downloads that receive one byte every three seconds", async (context) => {
     const shop = await open(context);
     shop.bucket.answer = (_, response) => {
       const timer = setInterval(() => response.write("x"), 3_000);

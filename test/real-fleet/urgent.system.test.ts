@@ -1,4 +1,7 @@
-/** Real pools that prefetch, and urgent tasks. test/state-machine/urgency.test.ts has the rules. */
+/**
+ * Tests urgent tasks with real pools that prefetch. test/state-machine/urgency.test.ts covers the scheduling
+ * rules.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,7 +10,7 @@ import { runPool } from "../../worker-sim/pool/library.ts";
 import { type Cluster, eventually, ready, startCluster } from "../cluster/harness.ts";
 import { openWorkshop, type RunningPool, script } from "./workshop.ts";
 
-/** Proves until there is the file `all`. */
+/** A prover that blocks until the file `all` exists. */
 const PROVE = script(
   'echo $TROIKA_TASK_ID >> ~/starts; until [ -e ~/all ]; do sleep 0.02; done; echo $TROIKA_TASK_ID > "$0"',
 );
@@ -39,8 +42,8 @@ async function open(context: TestContext) {
 const started = (pool: RunningPool, count: number) =>
   eventually(`${count} proofs have begun`, async () => pool.lines("starts").length >= count);
 
-describe.concurrent("a free slot gets the best task that has not begun", () => {
-  test("from behind the long proof of another pool", async (context) => {
+describe.concurrent("a free slot gets the most urgent task that hasn't started", () => {
+  test("even if another pool has prefetched it behind a long proof", async (context) => {
     const shop = await open(context);
     const pools = [await shop.pool({ [shop.name]: PROVE }), await shop.pool({ [shop.name]: PROVE })];
     await shop.submit(2);
@@ -60,7 +63,7 @@ describe.concurrent("a free slot gets the best task that has not begun", () => {
     expect(quick?.lines("starts")[1]).toBe(urgent);
   });
 
-  test("from the queue, although the pool has prefetched six", async (context) => {
+  test("even if it is queued and the pool has prefetched six others", async (context) => {
     const shop = await open(context);
     const artifacts_dir = mkdtempSync(join(tmpdir(), "troika-urgent-"));
     const [over, first_ends] = [new AbortController(), Promise.withResolvers<void>()];
@@ -92,7 +95,7 @@ describe.concurrent("a free slot gets the best task that has not begun", () => {
     first_ends.resolve();
     await eventually("all have begun", async () => starts.length === 8);
     expect(starts.indexOf(urgent)).toBe(1);
-    // Only the task that has made room is downloaded twice.
+    // Only the task that was displaced is downloaded twice.
     expect(shop.bucket.requests).toHaveLength(9);
   });
 });

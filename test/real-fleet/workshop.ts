@@ -1,6 +1,6 @@
 /**
- * Real pools in this process, with external circuits and shell scripts as provers. They start faster than the processes of
- * fleet.ts, and the cluster has nothing to verify.
+ * Runs real pools inside the test process, with external circuits and shell scripts as provers. This is
+ * faster than fleet.ts, because there are no pool processes to start and no proofs for the cluster to verify.
  */
 import { createHash, randomUUID } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ const HERE = new URL("../../", import.meta.url);
 
 export interface PoolSettings {
   readonly env?: NodeJS.ProcessEnv;
-  /** For values that the variables do not allow. */
+  /** Overrides the parsed configuration, for values that the environment variables don't allow. */
   readonly configuration?: Partial<PoolConfiguration>;
   readonly url?: string;
   readonly fetch?: typeof fetch;
@@ -23,10 +23,10 @@ export interface PoolSettings {
 
 export interface RunningPool {
   readonly worker_id: string;
-  /** `$HOME` of its commands. */
+  /** The home directory of the pool's commands. */
   readonly home: string;
   readonly log: readonly string[];
-  /** The lines that its commands have written to a file in `home`. */
+  /** Reads the lines of a file that the pool's commands have written to `home`. */
   lines(name: string): readonly string[];
   touch(name: string): void;
 }
@@ -36,7 +36,11 @@ export interface Workshop {
   readonly bucket: FileServer;
   /** Registers an external circuit. */
   circuit(): Promise<string>;
-  /** @param commands the entries of the PROVERS_FILE by circuit */
+  /**
+   * Starts a pool.
+   *
+   * @param commands The entries of its provers file, keyed by circuit.
+   */
   pool(commands: Readonly<Record<string, object>>, settings?: PoolSettings): Promise<RunningPool>;
   /** Puts a file into the bucket. */
   file(content?: string): { readonly url: string; readonly sha256: string; readonly bytes: number };
@@ -45,18 +49,25 @@ export interface Workshop {
   close(): Promise<void>;
 }
 
-/** An entry that runs the script for each proof. `$0` is the path of the result. */
+/** Builds a provers file entry that runs a shell script for each proof. `$0` is the output path. */
 export function script(text: string, more: object = {}): object {
   return { run: ["/bin/sh", "-c", text, "{output}"], grace_s: 1, ...more };
 }
 
-/** An entry whose program stays. It runs `load` once, and `prove` for each proof, with the path of the result in `$output`. */
+/**
+ * Builds a provers file entry for a long-running program. It runs `load` once, and then `prove` for each job,
+ * with the output path in `$output`.
+ */
 export function resident(load: string, prove: string, more: object = {}): object {
   const run = ["/bin/sh", "-c", `${load}; while read -r output; do ${prove}; done`];
   return { run, job: "{output}", grace_s: 1, ...more };
 }
 
-/** @param checkout whose pool runs */
+/**
+ * Sets up a client, a bucket and a pool factory for the cluster at `url`.
+ *
+ * @param checkout The checkout from which the pool's code is loaded.
+ */
 export async function openWorkshop(url: string, checkout: URL = HERE): Promise<Workshop> {
   const load = (path: string) => import(new URL(path, checkout).href);
   // Up to 0.9.0, the module and its function had different names.

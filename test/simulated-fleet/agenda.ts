@@ -1,6 +1,7 @@
 /**
- * Virtual time. Actions run in the order of their instants, and no time passes while one runs. During a run, the agenda replaces the
- * clocks, timers and random numbers of the process, so that the real pool runs on it and the same seed gives the same run.
+ * A discrete-event scheduler with a virtual clock. Actions run in time order, and take no virtual time.
+ * During a run, it replaces the process's clocks, timers and `Math.random`, so that the real pool code runs
+ * deterministically for a given seed.
  */
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";

@@ -1,16 +1,22 @@
 /**
- * The invariants of a fleet. They are judged by what the machines can do and have done, not by the scheduler's own records.
+ * Checks the simulated fleet's invariants. The checks rely on what the machines can do and have actually
+ * done, rather than trusting the scheduler's records.
  *
- * 1. `completes`: at most two provable tasks fail for each time that a circuit's prover breaks on a machine without saying so.
- *    `expires`: a task expires only at its deadline. `loses`: it is given up only after ten of its machines have really vanished.
- * 2. `keeps-results`: no finished result is dropped while its task could use it.
- * 3. `ends`: a task that no machine can prove ends.
- * 4. `works`: no machine idles for long beside a task, unless it leaves it to one that could do better. Every open task has a reason.
- * 5. `prefetches`: a prefetched task is not kept from an idle machine, does not start while its circuit is paused, and does not time out.
- * 6. `order`: a free slot gets the most urgent task that has not begun (order.ts).
- * 7. `pools`: each pool keeps to its slots and uses them, proves nothing twice, stops and delivers in time, and does not crash
- *    (pool-checks.ts).
- * 8. `waste`: a task wastes two prefetches at most, and then one for each try that it makes way for (waste.ts).
+ * 1. `completes`: at most two provable tasks fail each time a circuit's prover breaks on a machine without
+ *    reporting the cause.
+ * 2. `expires`: a task never expires before its deadline.
+ * 3. `loses`: the cluster gives up on a task only after ten of its machines have really been lost.
+ * 4. `keeps-results`: a finished result is never dropped while its task could still use it.
+ * 5. `ends`: a task that no machine can prove eventually terminates.
+ * 6. `works`: no machine stays idle for long while a task is waiting, unless it is leaving the task to a
+ *    better candidate. Every open task reports why it is waiting.
+ * 7. `prefetches`: a prefetched task isn't withheld from an idle machine, doesn't start while its circuit is
+ *    paused, and doesn't time out.
+ * 8. `order`: a free slot gets the most urgent task that hasn't started (order.ts).
+ * 9. `pools`: each pool fills its slots without exceeding them, never repeats a proof, stops proofs and
+ *    delivers results promptly, and doesn't crash (pool-checks.ts).
+ * 10. `waste`: after a task's second wasted prefetch, every further one must result in an attempt being
+ *     started (waste.ts).
  */
 import {
   type CommandBody,
@@ -47,30 +53,33 @@ export interface Violation {
   readonly text: string;
 }
 
-/** The number of tasks by how they have ended. `wronged` ones were provable, and have failed. */
+/** Task counts by final outcome. `wronged` counts tasks that failed even though they were provable. */
 export type Ends = Record<
   "completed" | "unprovable" | "wronged" | "expired" | "lost-workers" | "failed-parent" | "open",
   number
 >;
 
-/** What the machines know of a task's failures. */
+/** A task's failures, as observed by the machines. */
 interface Failures {
   readonly first_at: number;
-  /** When each worker has last failed the task, and when it has done so by more than a lost connection. */
+  /**
+   * For each worker, the time of its latest failure (`at`) and of its latest non-transient failure
+   * (`broke_at`).
+   */
   readonly workers: Map<string, { readonly at: number; readonly broke_at: number }>;
-  /** The workers that have failed it by more than one lost connection. */
+  /** The workers that have failed the task, except those with only a single transient failure. */
   readonly unable: Set<string>;
   readonly lacking_memory: Set<string>;
 }
 
-// The manual promises these figures, so they are not taken from the code.
+// These values are promised in the manual, so we deliberately don't import them from the implementation.
 const PAUSE_MAX_MS = 60_000;
 const LOSSES_MAX = 10;
 const REPAIR_MOVES_MAX = 4;
 const WRONGED_PER_BREAKAGE = 2;
 const REASONS_CHECKED = 3;
 
-/** The number of times that the prover of a circuit breaks on a machine without saying so. */
+/** Counts how often a circuit's prover breaks on some machine without reporting the cause. */
 function breakagesOf({ machines }: Scenario, circuit: string): number {
   const faults = machines.flatMap((machine) => (machine.circuits.includes(circuit) ? machine.faults : []));
   return faults.filter((fault) => fault.cause === "unknown" && (fault.circuit ?? circuit) === circuit).length;
@@ -78,16 +87,16 @@ function breakagesOf({ machines }: Scenario, circuit: string): number {
 
 export class Checks implements Witness {
   readonly violations: Violation[] = [];
-  /** Time spent on proofs that were finished, without loading keys. */
+  /** The total time spent on successful proofs, excluding key loading. */
   useful_ms = 0;
-  /** Since when each circuit is paused. */
+  /** Maps each paused circuit to the time at which it was paused. */
   readonly paused = new Map<string, number>();
   machines: readonly Machine[] = [];
   readonly #scenario: Scenario;
   readonly #agenda: Agenda;
   readonly #cluster: Cluster;
   readonly #failures = new Map<string, Failures>();
-  /** Leases whose machine or cluster has vanished. */
+  /** The IDs of leases whose machine or cluster was lost. */
   readonly #interrupted = new Set<string>();
   readonly #idle_since = new Map<Machine, number>();
   /** The workers whose last report to the cluster was an accepted proof, and not a failure. */
@@ -121,7 +130,10 @@ export class Checks implements Witness {
     };
   }
 
-  /** Watches the commands with which the cluster chooses a task for a free slot. */
+  /**
+   * If the command assigns a task to a free slot, returns a function that checks the choice once it is
+   * applied.
+   */
   #observeChoice(command: CommandBody): ((outcome: Outcome) => void) | undefined {
     const { state } = this.#cluster;
     if (command.type === "start-leases" && command.consent !== undefined) {
@@ -161,7 +173,7 @@ export class Checks implements Witness {
     const { task_id, plan, worker_id, founding } = attempt;
     const { now } = this.#agenda;
     const is_known = founding === this.#cluster.founding;
-    // The answer that lets a task begin can be on its way when the pause begins.
+    // A response that allows the task to start may already be in flight when the circuit is paused.
     const heard_at = (this.paused.get(plan.circuit) ?? now) + this.#scenario.network.latency_ms;
     if (machine.plan.phases && is_known && now > heard_at + FRESH_MS)
       this.#violated("prefetches", `${task_id} began on ${worker_id} while its circuit was paused`);
@@ -188,7 +200,10 @@ export class Checks implements Witness {
     if (failure === "memory") failures.lacking_memory.add(worker_id);
   }
 
-  /** Returns a function that forgets the failures and moves since this call, as the restore of a current backup does. */
+  /**
+   * Snapshots the recorded failures and moves. Returns a function that rolls them back, for use when the
+   * cluster is restored from a backup.
+   */
   backUp(): () => void {
     const known = structuredClone(this.#failures);
     const forgetWaste = this.#waste.backUp();
@@ -216,13 +231,13 @@ export class Checks implements Witness {
   }
 
   removed({ worker_id }: Machine, task_id: string): void {
-    // A restored cluster that does not know the task can still import it.
+    // An unknown task is a violation too, because a cluster that is being restored may still import it.
     const status = this.#cluster.state.task(task_id)?.status ?? "unknown";
     if (status !== "completed" && status !== "expired")
       this.#violated("keeps-results", `${worker_id} dropped its result for ${task_id}, which is ${status}`);
   }
 
-  /** Called with every round of heartbeats. */
+  /** Runs the periodic checks. Called once per heartbeat interval. */
   watch(): void {
     const { now } = this.#agenda;
     const { state, records } = this.#cluster;
@@ -237,7 +252,8 @@ export class Checks implements Witness {
       }
       const since = this.#idle_since.get(pool) ?? now;
       this.#idle_since.set(pool, since);
-      // Leases that the pool does not have can take its places until they expire.
+      // Allow extra time, because leases that the pool doesn't know about use up its capacity until they
+      // expire.
       if (now - since <= PAUSE_MAX_MS + 3 * lease_ms + this.#sparedLoadMs(pool, task)) continue;
       const invariant = task.status === "pending" ? "works" : "prefetches";
       this.#violated(invariant, `${pool.worker_id} idles for ${now - since} ms beside ${task.task_id}`);
@@ -253,7 +269,10 @@ export class Checks implements Witness {
     }
   }
 
-  /** A task for the pool that waits in the queue, or behind another machine's proof. */
+  /**
+   * Finds a task that this machine should take, either from the queue or from another machine's prefetched
+   * tasks.
+   */
   #taskFor({ plan, worker_id }: Machine): OpenTask | undefined {
     const { state, records } = this.#cluster;
     if (state.counts.tasks.pending + state.leases.prefetched() === 0) return undefined;
@@ -269,7 +288,11 @@ export class Checks implements Witness {
     return undefined;
   }
 
-  /** From rules 13 on, a repaired worker takes back a task that it has failed, unless it lacked memory or the last attempt is at stake. */
+  /**
+   * Returns whether a worker should take back a task that it has failed. Since state machine version 13, a
+   * repaired worker does so, unless it ran out of memory, only one attempt remains, or the task has moved too
+   * often.
+   */
   #takesBack(task: TaskRecord, worker_id: string): boolean {
     if (this.#cluster.state.rules < 13 || !this.#repaired.has(worker_id)) return false;
     if (this.#failures.get(task.task_id)?.lacking_memory.has(worker_id)) return false;
@@ -277,8 +300,9 @@ export class Checks implements Witness {
   }
 
   /**
-   * How long the pool may leave a task to a machine that proves its circuit (docs/design/scheduling.md). That proof is expected to end before the pool
-   * would have loaded the key, and is counted on until it is overdue by as much again.
+   * Returns how long the pool may leave a task to a machine that already has the key loaded
+   * (docs/design/scheduling.md). That machine's proof must be expected to finish within one key load time,
+   * and may then overrun by one more.
    */
   #sparedLoadMs(pool: Machine, { task_id, circuit }: OpenTask): number {
     const hasKey = (other: Machine): boolean =>
@@ -288,8 +312,9 @@ export class Checks implements Witness {
   }
 
   /**
-   * A worker that has failed a task may leave it to one that could do better, for half the time until its deadline: for the last
-   * attempt, after a lack of memory, and in the last round.
+   * Returns whether a worker that has failed a task may leave it to a better candidate. This is allowed for
+   * the last attempt, after running out of memory, and during the last round, but only until halfway to the
+   * task's deadline.
    */
   #mayLeave(task: TaskRecord, worker_id: string): boolean {
     const { now } = this.#agenda;
@@ -310,7 +335,7 @@ export class Checks implements Witness {
     return rivals.some((other) => couldDoBetter(other.worker_id));
   }
 
-  /** Called when the run is over. */
+  /** Runs the final checks at the end of a run, and counts the tasks by outcome. */
   conclude(tasks: Iterable<readonly [plan: TaskPlan, task: TaskRecord]>): Ends {
     const ends: Ends = {
       completed: 0,
@@ -345,7 +370,8 @@ export class Checks implements Witness {
 
   #endOf(plan: TaskPlan, task: TaskRecord): keyof Ends {
     const { task_id, status, attempts, error, deadline, completed_at = 0 } = task;
-    // The first machine is large, and is repaired within the wait.
+    // Every task without a flaw is provable, because the first machine is large and is repaired within
+    // `fault_wait_ms`.
     const provable = plan.flaw === undefined;
     if (status === "completed") return "completed";
     if (!hasEnded(status)) {

@@ -1,6 +1,6 @@
 /**
- * The real state machine, with the leader's real watch over workers, waiting pulls and hints. There is no Raft: a command is applied
- * at once.
+ * A simulated cluster, built from the real state machine and the leader's real code for worker liveness, long
+ * polls and work hints. There is no Raft, so commands are applied immediately.
  */
 import type { Pull, WorkerHeartbeat } from "../../src/protocol/rpc.ts";
 import type { ProposeAnswer } from "../../src/replica/consensus/proposal-queue.ts";
@@ -28,9 +28,9 @@ export interface PingedSocket extends WorkerSocket {
 const NEVER = Number.POSITIVE_INFINITY;
 
 export class Cluster {
-  /** Rises when the cluster is founded anew. */
+  /** Incremented each time the cluster is recreated for a restore. */
   founding = 0;
-  /** The version that commands get. */
+  /** The state machine version with which commands are stamped. */
   rules: number;
   records = createMemoryRecords();
   state: StateMachine = createStateMachine({ records: this.records });
@@ -38,7 +38,7 @@ export class Cluster {
   readonly lease_ms: number;
   /** Called before each command. The function that it returns is called with the outcome. */
   observe: (body: CommandBody) => ((outcome: Outcome) => void) | undefined = () => undefined;
-  /** No request is answered before this instant. */
+  /** The time until which the cluster doesn't respond to requests. */
   down_until = 0;
   #liveness: WorkerLiveness;
   #pulls: Pulls;
@@ -60,7 +60,7 @@ export class Cluster {
     return this.#agenda.now >= this.down_until;
   }
 
-  /** Rises with every command. */
+  /** The log index of the latest command. */
   get index(): number {
     return this.#index;
   }
@@ -77,12 +77,12 @@ export class Cluster {
     return outcome;
   }
 
-  /** A lease id must not be granted again after a restore. */
+  /** Returns a nonce for lease IDs. The index is never reset, so IDs aren't reused after a restore. */
   nonce(): string {
     return this.#index.toString(16).padStart(16, "0");
   }
 
-  /** A worker has asked for tasks, with a pull or with a completion. */
+  /** Records that a worker has requested tasks, in either a pull or a completion. */
   asked({ worker_id, boot_id, change_ms }: Pick<Pull, "worker_id" | "boot_id" | "change_ms">): void {
     this.#liveness.pulled(worker_id, boot_id, this.#agenda.now, change_ms);
   }
@@ -104,14 +104,14 @@ export class Cluster {
     return answer.result;
   }
 
-  /** Lets the leader look at its state again, at the latest at this instant. */
+  /** Schedules the leader's next tick for no later than `at`. */
   wake(at = this.#agenda.now): void {
     if (at >= (this.#timer?.at ?? NEVER)) return;
     this.#timer?.cancel();
     this.#timer = this.#agenda.after(at - this.#agenda.now, () => this.#tick());
   }
 
-  /** Does what the leader does after each event. */
+  /** Runs the housekeeping that a real leader does after each event. */
   #tick(): void {
     const { now } = this.#agenda;
     if (this.isUp) {
@@ -135,7 +135,9 @@ export class Cluster {
     return Math.min(...times.map((at) => (at !== undefined && at > now ? at : NEVER)));
   }
 
-  /** The next leader has built its state from the records, and knows no heartbeat. */
+  /**
+   * Simulates a failover. The new leader rebuilds its state from the records, and hasn't seen any heartbeats.
+   */
   changeLeader(outage_ms: number): void {
     this.state.takeChanges();
     this.#open(outage_ms);

@@ -1,4 +1,7 @@
-/** The spool of a machine, in memory. It outlasts the pool's process, and takes no result while the disk is full. */
+/**
+ * An in-memory simulation of a machine's spool. It survives pool restarts, and can't persist results while
+ * the disk is full.
+ */
 import type { Finished, Spool } from "../../worker-sim/pool/delivery/spool.ts";
 
 export class Disk {
@@ -22,7 +25,7 @@ export class Disk {
     this.#unwritten.clear();
   }
 
-  /** Opens the spool for a new process, which ends with `signal`. */
+  /** Opens the spool for a new pool process. Aborting `signal` simulates that process exiting. */
   spool(signal: AbortSignal, onRemove: (result: Finished) => void): Spool {
     const unwritten = new Map<string, Finished>();
     const { results } = this;

@@ -1,4 +1,7 @@
-/** A second replica that applies the leader's log, and often restarts. What it then rebuilds in another order must change no outcome. */
+/**
+ * A second replica that applies the leader's log and restarts frequently. A restart rebuilds its in-memory
+ * state in a different order, which must not change the outcome of any command.
+ */
 import { isDeepStrictEqual } from "node:util";
 import {
   type Command,
@@ -14,7 +17,7 @@ export class Follower {
   readonly #records = createMemoryRecords();
   #state = createStateMachine({ records: this.#records });
 
-  /** @throws if the outcome is not the leader's */
+  /** Applies a command, and throws if the outcome differs from the leader's. */
   apply(command: Command, place: EntryPlace, of_leader: Outcome): void {
     if (place.index % RESTART_EVERY === 0) {
       this.#state.takeChanges();

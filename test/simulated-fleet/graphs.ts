@@ -1,4 +1,7 @@
-/** The invariant `graphs`: children follow their parents, and a result is kept exactly as long as a child needs it. */
+/**
+ * Checks the `graphs` invariant for pipelines: a task runs only after its parents, and a parent's result is
+ * protected from deletion for exactly as long as a child needs it.
+ */
 import { createStateMachine, hasEnded, type TaskRecord } from "../../src/state-machine/index.ts";
 import { isLeased } from "../../src/state-machine/task-status.ts";
 import { TABLES } from "../state-machine/machine.ts";
@@ -6,7 +9,7 @@ import { createMemoryRecords } from "../support/memory-records.ts";
 import type { Violation } from "./checks.ts";
 import type { Cluster } from "./cluster.ts";
 
-/** Copying the records is slow, so only every so many rounds try what retention would delete. */
+/** The number of rounds between retention checks, which are slow because they copy all records. */
 const ROUNDS_PER_TRIAL = 50;
 const TRIALS_MAX = 10;
 
@@ -20,7 +23,7 @@ export class GraphChecks {
     this.#violations = violations;
   }
 
-  /** Called with every round of heartbeats. */
+  /** Runs the periodic checks. Called once per heartbeat interval. */
   watch(): void {
     const { state, records } = this.#cluster;
     const is_settled = (state.nextAdvance ?? Number.POSITIVE_INFINITY) > state.time;
@@ -37,12 +40,12 @@ export class GraphChecks {
     if (this.#rounds++ % ROUNDS_PER_TRIAL === 0) this.#tryRetention(children);
   }
 
-  /** Called last, because it deletes the tasks. */
+  /** Runs the final checks. Call it last, because it deletes the tasks. */
   conclude(): void {
     const { state, records } = this.#cluster;
     for (const [task_id, { failed_parent, attempts }] of records.live("tasks")) {
       if (failed_parent === undefined) continue;
-      // A late result can have completed the cause since.
+      // A late result may have completed the failed parent in the meantime.
       const { status, attempts: tried = [] } = state.task(failed_parent) ?? {};
       const has_failed =
         status === "failed" || status === "expired" || tried.some(({ earlier_outcome }) => earlier_outcome);
@@ -56,7 +59,10 @@ export class GraphChecks {
       for (const [key] of records.live(table)) this.#violated(`${key} stays in ${table} for ever`);
   }
 
-  /** On a copy, where the retention of every ended task is over. Then the children are cancelled, and nothing may be left. */
+  /**
+   * Expires the retention of all finished tasks in a copy of the state, and checks that the children's
+   * parents survive. Then cancels the children, and checks that no finished task remains.
+   */
   #tryRetention(children: readonly TaskRecord[]): void {
     this.#cluster.state.takeChanges();
     const records = createMemoryRecords();

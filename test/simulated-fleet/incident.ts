@@ -1,4 +1,7 @@
-/** Declares an incident that the failure rules must survive, with its bounds. Times count from the start. */
+/**
+ * Defines tests that simulate an incident and put upper bounds on its impact. Times are relative to the start
+ * of the run.
+ */
 import { expect, test } from "vitest";
 import { START } from "./agenda.ts";
 import { type Options, type Result, simulate } from "./simulation.ts";
@@ -11,11 +14,11 @@ interface Figures {
   readonly done_at: number;
   /** When more than half of the provable tasks had ended. */
   readonly median_end: number;
-  /** The longest that a provable task took beyond its own proof. */
+  /** The longest time that a provable task took, not counting its own proving time. */
   readonly waited: number;
-  /** When the last task ended that cannot be proved. */
+  /** When the last unprovable task ended. */
   readonly bad_ended_at: number;
-  /** Log entries. */
+  /** The number of log entries written. */
   readonly commands: number;
 }
 
@@ -36,11 +39,14 @@ function figuresOf({ tasks, commands }: Result): Figures {
   };
 }
 
-/** Short tasks that come at these hours. */
+/** Builds short tasks that are submitted the given numbers of hours into the run. */
 export const later = (...hours: number[]) =>
   hours.map((hour) => ({ at: hour * HOUR, proof_ms: 10 * SECOND }));
 
-/** No provable task may be lost, unless `bounds` says so. The bounds hold for pools that prefetch and for those that do not. */
+/**
+ * Registers a test that simulates the incident with and without prefetching, and checks `bounds` both times.
+ * Every provable task must complete, unless `bounds.lost` allows otherwise.
+ */
 export function incident(
   name: string,
   story: Story & Pick<Options, "rules"> & { readonly bounds: Partial<Figures> & Pick<Figures, "commands"> },

@@ -3,7 +3,10 @@ import { incident, later } from "./incident.ts";
 import { fault, HOUR, LARGE, MINUTE, many, NEVER, SECOND } from "./stories.ts";
 
 const SMALL = { memory: 1 };
-/** The small machine keeps proving short tasks, so the circuit seems to work. It leaves before the other is repaired. */
+/**
+ * A temporarily broken machine and a small one. The small one keeps proving short tasks, so the circuit looks
+ * healthy, but it leaves before the other is repaired.
+ */
 const BROKEN_BESIDE_SMALL = [fault(0, 10 * MINUTE, "unknown", 0.1), { ...SMALL, to: 5 * MINUTE }];
 const LARGE_AMONG_SHORT = [
   ...many(6, { proof_ms: MINUTE, priority: 100, ...LARGE }),
@@ -233,7 +236,8 @@ incident("the URLs of 300 tasks have expired, ahead of good tasks", {
 incident("a task that no machine can prove meets a new machine every hour", {
   machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 1.5) * HOUR }))],
   tasks: [{ proof_ms: 70 * MINUTE, share: 1, flaw: "machine" }],
-  // The machines come for three days. The task ends with its first failure in the last round, but most of them leave before that.
+  // New machines keep arriving for three days. The task ends at its first failure in the last round, but most
+  // machines leave before their attempt gets that far.
   bounds: { bad_ended_at: 48 * HOUR, commands: 510 },
 });
 

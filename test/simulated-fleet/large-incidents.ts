@@ -1,4 +1,7 @@
-/** `npm run trial -- large-incidents`: incidents of the tests, repeated with more machines and tasks. */
+/**
+ * Implements `npm run trial -- large-incidents`, which reruns some incident tests with more machines and
+ * tasks.
+ */
 import { incident } from "./incident.ts";
 import { fault, HOUR, MINUTE, many, NEVER, SECOND } from "./stories.ts";
 

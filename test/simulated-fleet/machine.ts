@@ -9,7 +9,7 @@ import { type Attempt, SimulatedProver } from "./prover.ts";
 import { Router } from "./router.ts";
 import type { Cause, MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
 
-/** What the checks are told. */
+/** The events that a machine reports to the invariant checks. */
 export interface Witness {
   received(machine: Machine): void;
   began(machine: Machine, attempt: Attempt): void;
@@ -19,7 +19,7 @@ export interface Witness {
   removed(machine: Machine, task_id: string): void;
   /** The machine has crashed, or cannot reach the cluster. */
   vanished(machine: Machine): void;
-  /** The pool has ended by itself: with this error, or without one after a drain. */
+  /** The pool has exited, either with an error or cleanly after draining. */
   ended(machine: Machine, error: unknown): void;
 }
 
@@ -30,7 +30,7 @@ export interface World {
   readonly witness: Witness;
   readonly log: (worker_id: string, event: string, fields: object) => void;
   planOf(task_id: string): TaskPlan;
-  /** Tells whether this try loses its connection. */
+  /** Returns whether this attempt should fail with a lost connection. */
   hiccups(task: TaskPlan): boolean;
   /** Crashes the machine, which restarts soon. */
   kill(machine: Machine): void;
@@ -49,7 +49,10 @@ export class Machine {
   readonly disk = new Disk();
   worker_id = "";
   readonly #world: World;
-  /** Incidents can overlap, so these two count them. A machine is off until its first `start`. */
+  /**
+   * `#stops` and `#cuts` are counters, because incidents can overlap. A machine is off until its first
+   * `start`.
+   */
   #stops = 1;
   #cuts = 0;
   #boots = 0;
@@ -69,12 +72,12 @@ export class Machine {
     return this.#process !== undefined && this.worker_id === worker_id && boot_id === `boot-${this.#boots}`;
   }
 
-  /** Whether a pool runs, is not draining, and reaches a leader. */
+  /** Whether the pool is running, isn't draining, and can reach a leader. */
   get isConnected(): boolean {
     return this.#process?.draining === false && !this.isCut && this.#world.cluster.isUp;
   }
 
-  /** Whether a pool runs that has a lease, or a result that the cluster could take. */
+  /** Whether the pool is running and holds a lease, or a result that the cluster could accept. */
   get isBusy(): boolean {
     if (this.#process === undefined) return false;
     const isKnown = (lease_id: string) => this.#world.cluster.state.lease(lease_id) !== undefined;
@@ -85,7 +88,7 @@ export class Machine {
     return [...(this.#process?.prover.attempts ?? [])];
   }
 
-  /** What the pool, while it is idle, takes for the time to load the circuit's key. */
+  /** Returns the pool's estimate of how long it would take to load the circuit's key when idle. */
   loadMs(circuit: string): number {
     return this.#process?.prover.changeCosts([])?.[circuit] ?? 0;
   }
@@ -100,13 +103,13 @@ export class Machine {
     this.#cuts--;
   }
 
-  /** Ends one stop. The pool starts when the last one has ended, and when the pool before it is gone. */
+  /** Undoes one `stop`. The pool starts once all stops are undone and the previous pool has exited. */
   start(): void {
     this.#stops--;
     this.#boot();
   }
 
-  /** @param gracefully the pool drains, as after SIGTERM */
+  /** Stops the pool. If `gracefully` is set, it drains as it would after SIGTERM. Otherwise it crashes. */
   stop(gracefully: boolean): void {
     this.#stops++;
     const process = this.#process;
@@ -144,7 +147,7 @@ export class Machine {
     const { client } = link;
     const spool = this.disk.spool(over.signal, ({ task_id }) => witness.removed(this, task_id));
     const prover = new SimulatedProver(this.#world, this);
-    // These are the options of a worker for commands.
+    // Use the same options as a real worker that runs commands.
     const pool = createPoolWorker({
       ...{ client, prover, spool, worker_id, boot_id, log, labels: {}, capabilities: ["files"] },
       recovered: deliverSpool({ client, log, signal: over.signal }, spool),

@@ -1,6 +1,7 @@
 /**
- * The network between one pool process and the cluster: the client's calls for workers, and the socket for hints. Messages take a
- * random time, so they overtake each other, and some answers are lost. A cut loses packets, and only a timeout tells the pool.
+ * Simulates the network between one pool and the cluster, including the client's worker calls and the socket
+ * for work hints. Messages have random latency, so they can be reordered, and some responses are lost. A
+ * partition drops packets silently, so the pool finds out only through timeouts.
  */
 import { backoff } from "../../src/client/backoff.ts";
 import { pause, RETRY_FOR_MS } from "../../src/client/channel.ts";
@@ -62,7 +63,7 @@ export class Link {
     this.#hints?.cut();
   }
 
-  /** The process has ended, so it sends nothing more. What it has sent may still arrive. */
+  /** Stops sending requests, because the process has exited. Requests in flight may still arrive. */
   end(): void {
     this.#ended = true;
   }
@@ -74,7 +75,7 @@ export class Link {
 
   async #call<Answer>(options: CallOptions, handle: () => Answer, wait_ms = 0): Promise<Awaited<Answer>> {
     const { signal, retry_for_ms = RETRY_FOR_MS } = options;
-    // The client sends the same request again, and the router gives it a new command id.
+    // Retry as the real client does. The router gives each retry a new command ID.
     let deadline: number | undefined;
     for (let failures = 0; ; failures++) {
       signal?.throwIfAborted();
@@ -121,7 +122,9 @@ export class Link {
 
 const UNANSWERED = new ClientError({ code: "unreachable", status: 0, message: "no answer", retryable: true });
 
-/** Behaves as `WorkHints` does, but sends no pings: those of several days would be most of the work. */
+/**
+ * A stand-in for `WorkHints`. It sends no pings, because simulating days of them would dominate the run time.
+ */
 class Hints {
   connections = 0;
   readonly #ends: Ends;

@@ -1,12 +1,13 @@
 /**
- * The invariant `order`: no slot goes to a task while a more urgent one of its circuit has not begun, in the queue or in any pool.
- * An urgent task loses that right when it has failed twice, and on the machine that has failed it.
+ * Checks the `order` invariant: a task never gets a slot while a more urgent task of the same circuit is
+ * waiting, whether queued or prefetched. This doesn't apply if the urgent task has failed twice, or has
+ * failed on this machine.
  */
 import type { ChangeCosts, TaskRecord } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Machine } from "./machine.ts";
 
-// The manual promises these figures, so they are not taken from the code.
+// These values are promised in the manual, so we deliberately don't import them from the implementation.
 const PRIORITY_MS = 60_000;
 const MOVES_MAX = 2;
 
@@ -18,17 +19,20 @@ export function movesOf({ attempts }: TaskRecord): number {
 
 const mayMove = (task: TaskRecord): boolean => movesOf(task) < MOVES_MAX;
 
-/** The cluster's choice of a task for a free slot: with a grant, or with its consent to the start of a prefetched task. */
+/**
+ * The task that the cluster chose for a free slot, either by granting a lease or by allowing a prefetched
+ * task to start.
+ */
 export interface Choice {
   readonly task_id: string;
   readonly by: "grant" | "consent";
-  /** What the worker has stated as its costs of loading keys. */
+  /** The key load times that the worker reported. */
   readonly change_ms: ChangeCosts | undefined;
-  /** The pool has sent its request at this time, or later. */
+  /** The earliest time at which the pool could have sent its request. */
   readonly asked_at: number;
 }
 
-/** Returns a task that should have had the slot. */
+/** Returns the ID of a more urgent task that should have gotten the slot, if there is one. */
 export function passedOver(
   { state, records }: Cluster,
   machine: Machine,
@@ -37,7 +41,7 @@ export function passedOver(
 ): string | undefined {
   const own = state.task(choice.task_id);
   if (own === undefined) return undefined;
-  // A worker leaves the last tasks of a circuit to those that have its key.
+  // A worker that would have to load the key may leave a circuit's last tasks to workers that have it loaded.
   if ((choice.change_ms?.[own.circuit] ?? 0) > 0) return undefined;
   if (state.rules < 13 && choice.by === "consent" && !mayMove(own)) return undefined;
   for (const open of records.openTasks()) {

@@ -1,7 +1,11 @@
 /**
- * The invariant `pools`. A pool runs at most one proof for each slot, and leaves no slot free beside a task that is ready. It does not
- * prove a task that it is proving, or whose result is on its disk. While it reaches the cluster, it stops proofs that nobody needs,
- * delivers its results, and holds no lease that it does not work on. It ends only when it is told to.
+ * Checks the `pools` invariant:
+ *
+ * - A pool runs at most one proof per slot, and never leaves a slot idle while a task is ready.
+ * - It never starts a task that it is already proving, or whose result is on its disk.
+ * - While it can reach the cluster, it stops unneeded proofs, delivers its results, and holds only leases
+ *   that it is working on.
+ * - It exits only when it is told to.
  */
 import { hasEnded } from "../../src/state-machine/index.ts";
 import type { Agenda } from "./agenda.ts";
@@ -10,7 +14,10 @@ import type { Machine } from "./machine.ts";
 import type { Attempt } from "./prover.ts";
 import type { Scenario } from "./scenario.ts";
 
-/** A pool asks a restored cluster for the leases of its results at least this often, with jitter. */
+/**
+ * The maximum interval, including jitter, between a pool's attempts to deliver a result to a restored
+ * cluster.
+ */
 const KEPT_PAUSE_MS = 400_000;
 
 export class PoolChecks {
@@ -18,7 +25,7 @@ export class PoolChecks {
   readonly #agenda: Agenda;
   readonly #cluster: Cluster;
   readonly #violated: (text: string) => void;
-  /** Since when each machine has shown each sign of a stuck pool, without a break. */
+  /** For each machine, its current symptoms of a stuck pool, and when each one first appeared. */
   readonly #signs = new Map<Machine, ReadonlyMap<string, number>>();
 
   constructor(scenario: Scenario, agenda: Agenda, cluster: Cluster, violated: (text: string) => void) {
@@ -57,7 +64,10 @@ export class PoolChecks {
     this.#signs.set(machine, signs);
   }
 
-  /** Yields what a pool may show only for a while, and for how long. */
+  /**
+   * Yields each symptom of a stuck pool that the machine currently shows, with how long it is allowed to
+   * last.
+   */
   *#signsOf({ attempts, plan, disk, worker_id }: Machine): Iterable<readonly [string, number]> {
     const { state, founding } = this.#cluster;
     const allowed_ms = 2 * this.#scenario.lease_ms;

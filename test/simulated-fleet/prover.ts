@@ -1,4 +1,7 @@
-/** The prover of one pool process. Downloads and proofs are timers, and they fail as the plans of the task and the machine say. */
+/**
+ * A simulated prover for one pool process. Downloads and proofs are just timers, and fail as specified in the
+ * task's and machine's plans.
+ */
 import { pause } from "../../src/client/channel.ts";
 import type { Lease } from "../../src/client/index.ts";
 import { changeCosts, type Timings } from "../../worker-sim/commands/decisions.ts";
@@ -16,11 +19,11 @@ export interface Attempt {
   readonly founding: number;
   readonly plan: TaskPlan;
   state: "downloading" | "ready" | "proving";
-  /** When it has reached that state. */
+  /** When the attempt entered its current state. */
   since: number;
 }
 
-/** The pool finds the cause in the error's code and message. */
+/** The error to throw for each cause. The pool has to infer the cause from the code and message. */
 const ERRORS: Readonly<Record<Cause, readonly [code: ProverErrorCode, message: string]>> = {
   unknown: ["exit-1", "panic"],
   machine: ["exit-71", "the URL has expired, or the GPU is missing"],
@@ -112,7 +115,10 @@ export class SimulatedProver implements Prover {
     }
   }
 
-  /** How a proof that begins now fails, and after which share of its time. */
+  /**
+   * Returns why a proof that starts now will fail, and after what fraction of its duration, or undefined if
+   * it won't.
+   */
   #failureOf(task: TaskPlan): { readonly cause: Cause | "kills"; readonly share: number } | undefined {
     const { plan, disk } = this.#machine;
     const { flaw, circuit, share } = task;

@@ -1,4 +1,7 @@
-/** Turns the requests of a pool into calls to the cluster, as the routes for workers and leases do. It accepts every proof. */
+/**
+ * A simulated router that translates a pool's requests into cluster calls, like the real worker and lease
+ * routes. It accepts every proof without verifying it.
+ */
 import { type ProblemCode, problemIsRetryable, problemStatus } from "../../src/api/problem.ts";
 import { withoutUndefined } from "../../src/api/render.ts";
 import type {
@@ -30,7 +33,7 @@ function unlessRefused<Answer extends object>(answer: Answer | Refused): Answer 
 export class Router {
   readonly #cluster: Cluster;
   readonly #fault_wait_ms: number;
-  /** A router of an old release drops the phases from registrations and heartbeats. */
+  /** If false, this simulates an older router, which strips the phases from registrations and heartbeats. */
   readonly #knows_phases: boolean;
 
   constructor(cluster: Cluster, fault_wait_ms: number, knows_phases: boolean) {

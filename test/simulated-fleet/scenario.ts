@@ -1,7 +1,10 @@
-/** What one seed draws: circuits, unequal machines, tasks, and the incidents of a stormy time after which the first machine works. */
+/**
+ * Generates a random scenario from a seed: circuits, heterogeneous machines, tasks, and a period of incidents
+ * (the "storm"). The first machine always works once the incidents are over.
+ */
 import { Random } from "../raft/simulation/random.ts";
 
-/** The last rules that schedule differently from today's. */
+/** The latest state machine version whose scheduling differs from the current one. */
 export const OLDER_SCHEDULING_RULES = 12;
 
 export interface CircuitPlan {
@@ -10,11 +13,14 @@ export interface CircuitPlan {
   readonly load_ms: number;
 }
 
-/** How a try fails. `unknown` is exit code 1, which says nothing about the cause. */
+/** The cause of a failed attempt. `unknown` stands for exit code 1, which doesn't indicate a cause. */
 export type Cause = "unknown" | "machine" | "transient" | "memory" | "disk";
 
 export interface TaskPlan {
-  /** Its content. A task that is submitted again after a restore gets a new id. */
+  /**
+   * Identifies the task's content. Unlike the task ID, it stays the same if the task is resubmitted after a
+   * restore.
+   */
   readonly name: string;
   readonly at: number;
   readonly circuit: string;
@@ -24,46 +30,55 @@ export interface TaskPlan {
   readonly disk: number;
   readonly priority: number;
   readonly deadline_ms: number | undefined;
-  /** So many tries that would succeed lose their connection. */
+  /** The number of otherwise successful attempts that fail with a lost connection. */
   readonly hiccups: number;
-  /** A try that fails because of the task gets so far. */
+  /** The fraction of the proving time after which a failure caused by this task occurs. */
   readonly share: number;
-  /** The task fails everywhere in this way. `dead-host`: its input can never be downloaded. `kills`: it crashes its machine. */
+  /**
+   * A defect that makes the task fail on every machine. With `dead-host`, its input can never be downloaded,
+   * and with `kills`, it crashes the machine.
+   */
   readonly flaw: Cause | "dead-host" | "kills" | undefined;
-  /** Names of earlier tasks whose results it needs. Its client submits those with it, if they are not there yet. */
+  /**
+   * The names of earlier tasks whose results this one needs. Any that don't exist yet are submitted along
+   * with it.
+   */
   readonly parents?: readonly string[];
 }
 
-/** The proofs that begin in this period fail after a `share` of their time. */
+/**
+ * A period during which a machine is broken. Proofs that start in it fail after the fraction `share` of their
+ * duration.
+ */
 export interface Fault {
   readonly from: number;
   readonly to: number;
   readonly cause: Cause;
   readonly share: number;
-  /** Only the prover of this circuit is broken; absent: all. */
+  /** Limits the fault to this circuit's prover. By default, all provers are affected. */
   readonly circuit?: string;
 }
 
 export interface MachinePlan {
   readonly name: string;
-  /** When it is started, and when it is stopped for good. */
+  /** The machine starts at `from`, and shuts down permanently at `to`. */
   readonly from: number;
   readonly to: number;
   readonly memory: number;
   readonly disk: number;
-  /** Its proofs take so many times as long as usual. */
+  /** The factor by which this machine's proofs take longer than usual. */
   readonly slowness: number;
   readonly slots: number;
   readonly circuits: readonly string[];
-  /** It reports phases, and prefetches. */
+  /** Whether the pool reports phases and prefetches tasks. */
   readonly phases: boolean;
-  /** It prefetches more tasks while its proofs are short. */
+  /** Whether the pool prefetches more tasks when proofs are short. */
   readonly prefetch_adapts: boolean;
-  /** Its proxy passes WebSockets on. Otherwise its pool waits in long polls. */
+  /** Whether the machine's proxy supports WebSockets. If not, the pool falls back to long polling. */
   readonly sockets: boolean;
   /** How long its pool waits for running proofs when it is stopped. */
   readonly drain_ms: number;
-  /** It has a new worker id after each restart. */
+  /** Whether the machine gets a new worker ID on each restart. */
   readonly spot: boolean;
   readonly faults: readonly Fault[];
 }
@@ -72,19 +87,19 @@ export type Incident = { readonly at: number; readonly ms: number } & (
   | { readonly type: "crash" | "stop" | "offline" | "disk-full"; readonly machine: number }
   | { readonly type: "pause"; readonly circuit: string }
   | { readonly type: "scale-to-zero" | "new-leader" | "restore" }
-  /** The cluster runs the rules of an earlier release until then. */
+  /** The cluster runs state machine version `from` until this upgrade. */
   | { readonly type: "upgrade"; readonly from: number }
 );
 
 export interface NetworkPlan {
   /** The longest time that a message takes. Most take far less. */
   readonly latency_ms: number;
-  /** The share of answers that never arrive. */
+  /** The fraction of responses that are lost. */
   readonly lost_share: number;
 }
 
 export interface Scenario {
-  /** Decides the jitter of the pools' backoffs, and the fate of each message. */
+  /** Seeds the pools' backoff jitter, and the delay or loss of each message. */
   readonly seed: number;
   readonly network: NetworkPlan;
   readonly lease_ms: number;
@@ -93,9 +108,11 @@ export interface Scenario {
   readonly machines: readonly MachinePlan[];
   readonly tasks: readonly TaskPlan[];
   readonly incidents: readonly Incident[];
-  /** The run ends then, and tasks that cannot be proved may still be open; absent: all tasks must end. */
+  /**
+   * Stops the run at this time, even if unprovable tasks are still open. If omitted, all tasks must finish.
+   */
   readonly until?: number;
-  /** The run ends when it has written more log entries. */
+  /** Stops the run once it has written more than this many log entries. */
   readonly commands_max?: number;
 }
 
@@ -107,7 +124,10 @@ const LARGE = 4;
 const FLAWS = ["unknown", "unknown", "machine", "memory", "dead-host", "kills"] as const;
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** Chains, trees and diamonds: parents are among the few tasks before. */
+/**
+ * Gives about half of the tasks parents from among the preceding few, which produces chains, trees and
+ * diamonds.
+ */
 function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskPlan[] {
   return tasks.map((task, nth) => {
     if (nth === 0 || random.chance(0.5)) return task;
@@ -116,11 +136,15 @@ function withParents(tasks: readonly TaskPlan[], random: Random): readonly TaskP
   });
 }
 
-/** The same scenario in a cluster that has the previous release's rules, and is finalised during the run. */
+/**
+ * Modifies a scenario so that the cluster starts on an older state machine version, and finalizes its upgrade
+ * mid-run.
+ */
 export function withFinalising(scenario: Scenario): Scenario {
   const { seed, incidents, fault_wait_ms } = scenario;
   const random = new Random(seed ^ 0x5a5a5a5a);
-  // Most tasks are proved early, and last rounds begin after the wait.
+  // Aim for the interesting periods: most tasks are proved early, and last rounds start after
+  // `fault_wait_ms`.
   const at = Math.round(
     random.chance(0.25) ? fault_wait_ms * (1 + random.next()) : (fault_wait_ms / 2) * random.next() ** 2,
   );
@@ -137,12 +161,12 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
   const several = <Item>(length: number, make: (nth: number) => Item): Item[] =>
     Array.from({ length }, (_, nth) => make(nth));
 
-  // Large backlogs and fleets are rare, because they take most of the time.
+  // Keep large backlogs and fleets rare, because they are slow to simulate.
   const size = seed % 1_000 === 0 ? 10_000 : spread(3, seed % 50 === 0 ? 1_000 : 60);
   const fleet = Math.max(spread(1, random.chance(0.1) ? 50 : 6), Math.ceil(size / 400));
-  // A fleet that fails writes entries every minute, so only small ones get proofs of hours.
+  // A failing fleet writes log entries every minute, so only small fleets get proofs that take hours.
   const usual_ms = spread(2_000, (3 * 3_600_000) / Math.max(fleet, size / 20) ** 2 + 20_000);
-  // Heartbeats of hours at the default period would be most of the work.
+  // Scale the lease, because hours of heartbeats at the default interval would dominate the run time.
   const lease_ms = Math.max(30_000, Math.round(usual_ms / 4));
   const storm_ms = Math.max(20 * lease_ms, 8 * usual_ms);
 
@@ -175,7 +199,7 @@ export function scenarioOf(seed: number, has_graphs = seed % 3 === 0): Scenario 
       circuits: served,
       phases: random.chance(0.7),
       prefetch_adapts: ofPools.chance(0.5),
-      // Long polls of hours would be most of the work.
+      // Always use sockets in long scenarios, because hours of long polls would dominate the run time.
       sockets: lease_ms > 60_000 || ofPools.chance(0.8),
       drain_ms: ofPools.pick([0, lease_ms]),
       spot: random.chance(0.3),

@@ -1,6 +1,10 @@
 /**
- * `npm run trial -- fleet --seed N [--to M] [--plain] [--rules 9] [--finalize] [--transcript]` runs one seed or a range. `--plain` draws fleets with one circuit
- * whose machines only break. `--finalize` begins with the previous release's rules. Exit code 1 if an invariant is broken.
+ * Runs the fleet simulator for one seed or a range of seeds, and exits with 1 if an invariant is violated:
+ *
+ * `npm run trial -- fleet --seed N [--to M] [--plain] [--rules 9] [--finalize] [--transcript]`
+ *
+ * `--plain` generates single-circuit fleets whose only incidents are broken provers. `--finalize` starts on
+ * an older state machine version, and upgrades mid-run.
  */
 import { parseArgs } from "node:util";
 import { RULES_VERSION } from "../../src/state-machine/index.ts";

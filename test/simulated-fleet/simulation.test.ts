@@ -8,29 +8,29 @@ const SEEDS = [
   ...Array.from({ length: 30 }, (_, nth) => nth + 1),
   61, // A pool restarts with a result in its spool.
   71, // A circuit is paused while a pool has prefetched one of its tasks.
-  73, // The answer that grants a lease to an idle pool is lost.
+  73, // The response that grants a lease to an idle pool is lost.
   349, // The only good machine is lost in the last round.
   391, // A backup is restored while a machine is broken.
   358, // An idle machine leaves a task to one that has its key.
   550, // In the last round, one machine's lost connection must not keep the task from the others.
   541, // A new lease goes ahead of one that has itself overtaken others.
-  1384, // A doubted task at the head of the queue must not hide an urgent one.
-  565, // A prefetched task that has waited too long does not pass a more urgent one.
+  1384, // A twice-failed task at the head of the queue must not hide an urgent one.
+  565, // An overdue prefetched task must not overtake a more urgent one.
 ];
 
-test.each(SEEDS)("the fleet of seed %s keeps the invariants", async (seed) => {
+test.each(SEEDS)("the invariants hold for seed %s", async (seed) => {
   expect((await simulate(scenarioOf(seed), { followed: true })).violations).toEqual([]);
 });
 
 test.each(SEEDS.slice(0, 10))(
-  "the fleet of seed %s keeps the invariants until it is finalised",
+  "the invariants hold for seed %s before the upgrade is finalized",
   async (seed) => {
     expect((await simulate(scenarioOf(seed), { rules: OLDER_SCHEDULING_RULES })).violations).toEqual([]);
   },
 );
 
 test.each(SEEDS.slice(10, 20))(
-  "the fleet of seed %s keeps the invariants while it is finalised",
+  "the invariants hold for seed %s when the upgrade is finalized mid-run",
   async (seed) => {
     expect((await simulate(withFinalising(scenarioOf(seed)), { followed: true })).violations).toEqual([]);
   },
@@ -56,12 +56,12 @@ test.each([
   expect((await simulate(scenarioOf(seed))).violations).toEqual([]);
 });
 
-// The fault was in the pool, and the seed reaches it only by these rules.
-test("an urgent task goes first although the answer with its lease was slow", async () => {
+// This is a regression test for a bug in the pool, but the seed triggers it only on state machine version 12.
+test("an urgent task goes first even if the response with its lease was delayed", async () => {
   expect((await simulate(scenarioOf(8_400_750), { rules: 12 })).violations).toEqual([]);
 });
 
-test("by rules 9, the simulator finds that urgent tasks wait behind prefetched ones", async () => {
+test("on state machine version 9, the simulator detects urgent tasks waiting behind prefetched ones", async () => {
   let found = false;
   for (const seed of SEEDS)
     found ||= (await simulate(scenarioOf(seed), { rules: 9 })).violations.some(
@@ -70,7 +70,7 @@ test("by rules 9, the simulator finds that urgent tasks wait behind prefetched o
   expect(found).toBe(true);
 });
 
-test("by rules 10, the simulator finds a machine that idles beside a prefetched task", async () => {
+test("on state machine version 10, the simulator detects a machine idling while another holds a prefetched task", async () => {
   // The second machine loses a connection and restarts. Meanwhile the first one prefetches that task behind a long proof.
   const story = {
     machines: [{}, { from: 500, ...fault(0, 1_100, "transient") }],
@@ -84,14 +84,14 @@ test("by rules 10, the simulator finds a machine that idles beside a prefetched 
   expect(await violationsBy(11)).toEqual([]);
 });
 
-test("by rules 10, the simulator finds a machine that leaves a last attempt to a broken one", async () => {
+test("on state machine version 10, the simulator detects a last attempt being left to a broken machine", async () => {
   const machines = [fault(0, 4_000), { from: 4_000, ...fault(0, NEVER, "machine") }];
   const story = { machines, tasks: [{ proof_ms: MINUTE }], lease_ms: MINUTE, until: HOUR };
   const { violations } = await simulate(scenarioFrom(story), { rules: 10 });
   expect(violations[0]).toMatchObject({ invariant: "works" });
 });
 
-test("a machine that has lacked memory leaves the task to a busy one that has not", async () => {
+test("a machine that ran out of memory leaves the task to another machine, even a busy one", async () => {
   const story = { machines: [{}, { memory: 1 }], tasks: many(3, { proof_ms: HOUR, ...LARGE }) };
   const { tasks, ends } = await simulate(scenarioFrom(story));
   const tries = tasks.map(
@@ -112,7 +112,7 @@ test("the same seed gives the same run", async () => {
   expect(await run()).toEqual(first);
 });
 
-test("by rules 9, the simulator finds that a broken machine fails its backlog", async () => {
+test("on state machine version 9, the simulator detects a broken machine failing the whole backlog", async () => {
   const story = { machines: [fault(0, HOUR)], tasks: many(10, { proof_ms: MINUTE }) };
   const { violations, ends } = await simulate(scenarioFrom(story), { rules: 9 });
   expect(ends.wronged).toBe(10);

@@ -1,4 +1,7 @@
-/** Runs a scenario in virtual time: submits its tasks, lets its incidents happen, and waits until all tasks have ended. */
+/**
+ * Runs a scenario in virtual time: submits its tasks, injects its incidents, and waits for all tasks to
+ * finish.
+ */
 
 import { PAUSE_MAX_MS } from "../../src/state-machine/apply/worker-pauses.ts";
 import { RULES_VERSION, type TaskRecord } from "../../src/state-machine/index.ts";
@@ -27,11 +30,14 @@ export interface Options {
   readonly rules?: number;
   /** Whether a second replica checks each outcome, which takes several times as long. */
   readonly followed?: boolean;
-  /** Gets a line for each incident, each command and each line of the pools' logs. */
+  /** Called for each incident, each command and each line that a pool logs. */
   readonly transcript?: (line: string) => void;
 }
 
-/** Only one run can be under way in a process, because a run replaces the clocks. */
+/**
+ * Simulates a scenario. A process can run only one simulation at a time, because it replaces the global
+ * clocks.
+ */
 export function simulate(scenario: Scenario, options: Options = {}): Promise<Result> {
   const agenda = new Agenda();
   return agenda.drive(new Random(scenario.seed), () => run(scenario, agenda, options));
@@ -75,9 +81,9 @@ async function run(
   };
   const machines = scenario.machines.map((machine) => new Machine(world, machine));
   checks.machines = machines;
-  /** By name of the task. */
+  /** Maps each task's name to its current ID. */
   const ids = new Map<string, string>();
-  /** Submissions and incidents that are still to come. */
+  /** The number of submissions and incidents that haven't happened yet. */
   let planned = 0;
   let restoring = false;
 
@@ -89,7 +95,7 @@ async function run(
     });
   }
 
-  /** As a client does, which repeats its request. */
+  /** Runs an action once the cluster is available, like a client that keeps retrying. */
   function whenUp(action: () => void): void {
     if (cluster.isUp && !restoring) action();
     else plan(lease_ms / HEARTBEATS_PER_LEASE, () => whenUp(action));
@@ -137,7 +143,10 @@ async function run(
     }
   }
 
-  /** Pools go on while the cluster is empty. Clients submit again what the backup lacks. */
+  /**
+   * Takes a backup now, and restores it after `ms`. Pools keep running while the cluster is empty, and
+   * clients resubmit any tasks that are missing from the backup.
+   */
   function restore(ms: number): void {
     const backup = cluster.export();
     const forget = checks.backUp();
@@ -182,7 +191,7 @@ async function run(
 
   function watch(): void {
     for (const machine of machines) if (machine.isCut) checks.vanished(machine);
-    // A real leader also looks at its state with each heartbeat of Raft.
+    // A real leader also ticks on every Raft heartbeat.
     cluster.wake();
     if (cluster.isUp && !restoring) {
       checks.watch();
@@ -193,7 +202,8 @@ async function run(
 
   for (const { name, proof_ms, load_ms } of circuits) {
     const { circuit, ...command } = putCircuit(name);
-    // The limit has room for one proof, and for the download of a pool that reports no phases. It has none for a wait.
+    // The limit covers one proof, plus the download for pools that don't report phases. It deliberately
+    // excludes time spent waiting for a slot.
     const max_runtime_ms = Math.ceil(load_ms + proof_ms * (1 + SPREAD_MAX * SLOWNESS_MAX)) + 2 * lease_ms;
     const is_cut_off = incidents.some(({ type }) => type === "offline" || type === "restore");
     cluster.apply({ ...command, circuit: { ...circuit, ...(!is_cut_off && { max_runtime_ms }) } });
@@ -230,14 +240,18 @@ async function run(
   return { violations, ends, tasks: ended, commands, virtual_ms: agenda.now - START, useful_ms };
 }
 
-/** Enough for one slow machine to prove everything, and for the tasks that must end to do so afterwards. */
+/**
+ * Returns the run's time limit: enough for one slow machine to prove everything, and then for the unprovable
+ * tasks to fail.
+ */
 function horizonOf({ tasks, circuits, fault_wait_ms }: Scenario): number {
   const load_ms = Math.max(...circuits.map((circuit) => circuit.load_ms));
   const work_ms = tasks.reduce(
     (sum, task) => sum + SLOWNESS_MAX * task.proof_ms + task.download_ms + load_ms,
     0,
   );
-  // A task needs up to twenty gaps between its failures, and a machine fails one doubted task a minute.
+  // Failing a task takes up to twenty intervals between its failures, and a machine retries only one
+  // twice-failed task per minute.
   const flawed = tasks.filter(({ flaw }) => flaw !== undefined);
   const round_ms = flawed.reduce((sum, task) => sum + PAUSE_MAX_MS + SLOWNESS_MAX * task.proof_ms, 0);
   const last_ms = tasks.reduce((last, task) => Math.max(last, task.at), 0);

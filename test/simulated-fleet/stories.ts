@@ -1,4 +1,7 @@
-/** Fleets with one circuit and one slot for each machine, which wait a day for repairs: incidents with their bounds, and random ones. */
+/**
+ * Builds simple scenarios, either from a scripted `Story` or at random. By default, there is one circuit,
+ * each machine has one slot, and tasks wait a day for a broken machine to be repaired.
+ */
 import { Random } from "../raft/simulation/random.ts";
 import type { Cause, Fault, Incident, MachinePlan, Scenario, TaskPlan } from "./scenario.ts";
 
@@ -6,7 +9,7 @@ export const SECOND = 1_000;
 export const MINUTE = 60 * SECOND;
 export const HOUR = 60 * MINUTE;
 export const NEVER = Number.POSITIVE_INFINITY;
-/** A machine with `memory: 1` is too small for a task with this. */
+/** Makes a task too large for a machine with `memory: 1`. */
 export const LARGE = { memory: 2 };
 
 type Task = Partial<TaskPlan> & Pick<TaskPlan, "proof_ms">;
@@ -32,7 +35,10 @@ export function fault(
   return { faults: [{ from, to, cause, share }] };
 }
 
-/** Heartbeats are rare by default, because they would be most of the work. */
+/**
+ * Expands a story into a full scenario. Leases default to an hour, because frequent heartbeats would dominate
+ * the run time.
+ */
 export function scenarioFrom(
   { machines, tasks, incidents = [], until, lease_ms = HOUR }: Story,
   phases = false,
@@ -79,7 +85,10 @@ export function scenarioFrom(
   };
 }
 
-/** No machine crashes, and nothing happens to the cluster. The first machine is large, arrives within the wait, and stays. */
+/**
+ * Generates a random scenario without crashes or cluster incidents. The first machine is large, starts within
+ * `fault_wait_ms`, and never leaves.
+ */
 export function plainScenarioOf(seed: number): Scenario {
   const random = new Random(seed);
   const pick = <Item>(...items: Item[]): Item => random.pick(items) as Item;

@@ -1,11 +1,12 @@
 /**
- * The invariant `waste`. A prefetch is wasted when the cluster takes the task back to fill a free slot. A task may waste two prefetches.
- * Each further one must lead to a try: of the task itself, of a more urgent one of its circuit, or of any task if it has failed twice.
+ * Checks the `waste` invariant. A prefetch is wasted when the cluster takes the task back while filling a
+ * free slot. That may happen twice per task. Every further time, it must result in an attempt at the task
+ * itself, at a more urgent task of the same circuit, or, if the task has failed twice, at any task.
  */
 import type { CommandBody, TaskRecord } from "../../src/state-machine/index.ts";
 import type { Cluster } from "./cluster.ts";
 
-// The manual promises this figure, so it is not taken from the code.
+// This value is promised in the manual, so we deliberately don't import it from the implementation.
 const MOVES_MAX = 2;
 const FILLS_SLOTS: readonly CommandBody["type"][] = ["grant-leases", "complete-lease", "start-leases"];
 
@@ -16,7 +17,7 @@ export class WasteChecks {
   readonly #prefetched = new Set<string>();
   /** The number of wasted prefetches of each task. */
   #wasted = new Map<string, number>();
-  /** The tasks whose last wasted prefetch has not led to a try yet. */
+  /** The tasks whose latest wasted prefetch hasn't resulted in an attempt yet. */
   readonly #owing = new Set<string>();
 
   constructor(cluster: Cluster, violated: (text: string) => void) {
@@ -24,7 +25,7 @@ export class WasteChecks {
     this.#violated = violated;
   }
 
-  /** Called after each command. */
+  /** Updates the prefetched leases after a command, and records any that it wasted. */
   applied(command: CommandBody): void {
     const { state } = this.#cluster;
     for (const lease_id of this.#prefetched) {
@@ -39,7 +40,7 @@ export class WasteChecks {
       if (phase === "waiting" && state.lease(lease_id)?.current) this.#prefetched.add(lease_id);
   }
 
-  /** Returns a function that forgets the waste since this call. */
+  /** Snapshots the waste counts, and returns a function that restores them. */
   backUp(): () => void {
     const known = new Map(this.#wasted);
     return () => {
@@ -56,7 +57,7 @@ export class WasteChecks {
     if (wasted > MOVES_MAX) this.#owing.add(task_id);
   }
 
-  /** A machine has begun a proof of this task, or has failed to download its input. */
+  /** Records that a machine has started proving this task, or has failed to download its input. */
   tried(task_id: string): void {
     const { state } = this.#cluster;
     const tried = state.task(task_id);

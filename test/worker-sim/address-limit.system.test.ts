@@ -1,4 +1,4 @@
-// A real pool under `ulimit -v`, as Slurm starts it.
+// Tests a real pool with its address space limited by `ulimit -v`, as under Slurm.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -28,7 +28,7 @@ async function startPool(gib: number, settings: NodeJS.ProcessEnv) {
 }
 
 test.runIf(process.platform === "linux").each([64, 8])(
-  "a pool proves within %i GiB of addresses",
+  "a pool proves within %i GiB of address space",
   async (gib) => {
     const { coordinator, log } = await startPool(gib, { CONCURRENCY: "2", PROOF_CORES: "2" });
     const TASKS = 20;
@@ -45,8 +45,11 @@ test.runIf(process.platform === "linux").each([64, 8])(
   },
 );
 
-test.runIf(process.platform === "linux")("a pool names a limit that is too low when it starts", async () => {
-  const { closed, log } = await startPool(8, { CONCURRENCY: "16" });
-  expect((await closed)[0]).toBeGreaterThan(0);
-  expect(log()).toMatch(/limited to 8.6 GB \(ulimit -v\), but the pool needs at least .* CONCURRENCY=16/);
-});
+test.runIf(process.platform === "linux")(
+  "a pool reports at startup that its address space limit is too low",
+  async () => {
+    const { closed, log } = await startPool(8, { CONCURRENCY: "16" });
+    expect((await closed)[0]).toBeGreaterThan(0);
+    expect(log()).toMatch(/limited to 8.6 GB \(ulimit -v\), but the pool needs at least .* CONCURRENCY=16/);
+  },
+);

@@ -1,4 +1,4 @@
-/** The memory that the proofs of a pool share. */
+/** Tests how a pool shares its memory among proofs. */
 import { setImmediate } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { lockOneOf } from "../../worker-sim/machine/locks.ts";
@@ -7,12 +7,12 @@ import { type Demand, Machine } from "../../worker-sim/machine/admission-control
 const GB = 1e9;
 const { signal } = new AbortController();
 
-test("the limit of a cgroup counts", () => {
+test("the cgroup's memory limit is respected", () => {
   vi.spyOn(process, "constrainedMemory").mockReturnValueOnce(0.5 * GB);
   expect(new Machine().room({ bytes: 0.1 * GB })).toBe(4);
 });
 
-test("a large proof waits for memory, runs alone, and is not passed by small ones", async () => {
+test("a large proof waits for memory, runs alone, and isn't overtaken by small ones", async () => {
   const machine = new Machine({ memory_gb: 4 });
   const begun: number[] = [];
   const proofs = [1, 5, 2].map((gb) =>
@@ -39,7 +39,7 @@ function builtIn(zkey: string, key_gb: number, own_gb: number, fallback_gb = 4 *
 const isWaiting = (promise: Promise<unknown>) =>
   Promise.race([promise.then(() => false), setImmediate(true)]);
 
-test("proofs with one key reserve it once, beside the pool's own memory", async () => {
+test("proofs that share a key reserve its memory only once, in addition to the pool's own", async () => {
   const machine = new Machine({ memory_gb: 8 }, 1 * GB);
   const [a, b] = [builtIn("a", 3, 1), builtIn("b", 3, 1)];
   expect(machine.room(a)).toBe(4);
@@ -51,7 +51,7 @@ test("proofs with one key reserve it once, beside the pool's own memory", async 
   expect(machine.spare_bytes / GB).toBe(7);
 });
 
-test("the built-in prover gets no proof that is larger than the machine", () => {
+test("a built-in proof that needs more memory than the machine has is rejected", () => {
   const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(1 * GB);
   onTestFinished(() => limit.mockRestore());
   const machine = new Machine();
@@ -61,7 +61,7 @@ test("the built-in prover gets no proof that is larger than the machine", () => 
   );
 });
 
-test("fallbacks give up their memory, and run in turn before any new proof", async () => {
+test("fallbacks release their memory while they wait, and run one at a time before any new proof", async () => {
   const machine = new Machine({ memory_gb: 5 });
   const enter = () => machine.enter(builtIn("a", 1, 1), signal);
   const [first, second, good] = [await enter(), await enter(), await enter()];
@@ -94,13 +94,13 @@ test("a proof that waits for the disk lends its memory to a fallback, and gets i
   await later;
 });
 
-test("a proof is refused if the machine cannot hold it beside the pool itself", () => {
+test("a proof is rejected if it doesn't fit in memory together with the pool itself", () => {
   const limit = vi.spyOn(process, "constrainedMemory").mockReturnValue(GB);
   onTestFinished(() => limit.mockRestore());
   expect(() => new Machine({}, 0.2 * GB).assertFits(builtIn("a", 0.6, 0.3))).toThrow("a proof needs about");
 });
 
-test("a cancelled fallback holds up nobody", async () => {
+test("a canceled fallback doesn't block other proofs", async () => {
   const machine = new Machine({ memory_gb: 5 });
   const [demand, abort] = [builtIn("a", 1, 1), new AbortController()];
   await machine.enter(demand, signal);
@@ -115,7 +115,7 @@ test("a cancelled fallback holds up nobody", async () => {
 
 // The other pool may have a fallback that waits in the same way, and then neither would ever release its lock.
 test.runIf(process.platform === "linux")(
-  "a fallback does not wait for a proof that waits for another pool",
+  "a fallback isn't blocked by a proof that is waiting for another pool's lock",
   async () => {
     const machine = new Machine({ memory_gb: 5, max_proofs: 2 });
     const [demand, abort] = [builtIn("a", 1, 1), new AbortController()];
@@ -143,7 +143,7 @@ test("a fallback that can never fit fails its attempt as no-proof", async () => 
   });
 });
 
-test("no proof is taken that needs more addresses than ulimit -v leaves", () => {
+test("a proof that needs more address space than ulimit -v allows is rejected", () => {
   for (const memory_gb of [2, 8]) {
     const machine = new Machine({ memory_gb, address_bytes: 2 * GB }, 0.5 * GB);
     machine.assertFits(builtIn("a", 1, 0.4));

@@ -1,4 +1,7 @@
-/** How a pool follows the advice in grants and heartbeat answers. The races that need it are too rare for a fleet's seed to keep. */
+/**
+ * Tests how a pool follows the scheduling advice (`halted` and `ahead_of`) in grants and heartbeat responses.
+ * The races involved are too rare to be covered reliably by a seed of the fleet simulator.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import type { HeartbeatAnswer, LeaseOffer } from "../../src/api/workers.ts";
 import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
@@ -10,7 +13,10 @@ import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 const leaseOf = (id: string, advice: object = {}) =>
   ({ task_id: id, lease_id: id, attempt: 1, circuit: "c", ...advice }) as LeaseOffer;
 
-/** A runner with one slot, whose proofs end at once. */
+/**
+ * Creates a single-slot runner whose proofs finish immediately, and records which tasks it proves and
+ * releases.
+ */
 function recordedRunner() {
   const proved: string[] = [];
   const released: string[] = [];
@@ -48,7 +54,7 @@ function recordedRunner() {
   return { runner, proved, released };
 }
 
-test("a task whose grant is repeated during a pause does not start", async () => {
+test("a task doesn't start if its grant is resent while the circuit is paused", async () => {
   const { runner, proved, released } = recordedRunner();
   runner.take([leaseOf("paused", { halted: true }), leaseOf("other")]);
   await runner.finished();

@@ -1,4 +1,7 @@
-/** Pools whose witness commands are of different versions of a circuit, with a real cluster. Scripts stand for the calculators. */
+/**
+ * Tests pools whose witness calculators were built from different versions of a circuit. The cluster is real,
+ * and shell scripts stand in for the calculators.
+ */
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,10 +22,13 @@ const at = (name: string) => join(folder, name);
 const mul = circuitFiles("mul");
 const REJECT = 'echo "Failed assert in template/function T line 2."; exit 134';
 const script = (text: string) => ({ witness: ["sh", "-c", text, "{input}", "{witness}", "{folder}"] });
-/** It rejects s = 13, as the circuit does, and else delivers the witness of 6 = 2·3. */
+/** A calculator that rejects s = 13, like the real circuit, and otherwise writes the witness for 6 = 2·3. */
 const CALCULATE = `if grep -q '"s":"13"' "$0"; then ${REJECT}; fi; cp "$2/mul.wtns" "$1"`;
 const [RIGHT, STALE] = [script(CALCULATE), script(REJECT)];
-/** Of the inputs with the signal `n`, the right calculator delivers none before the stale one has rejected one. */
+/**
+ * Returns a stale calculator and a correct one. For inputs with the signal `n`, the correct one waits until
+ * the stale one has rejected such an input.
+ */
 function staleFirst(mark: string) {
   const ifNumbered = (command: string) => `if grep -q '"n":' "$0"; then ${command}; fi`;
   const wait = `for _ in $(seq 300); do [ -e "$2/${mark}" ] && break; sleep 0.1; done`;
@@ -79,7 +85,7 @@ async function ended(circuit: string, body: object) {
   return cluster.client.tasks.wait((await cluster.client.tasks.submit(circuit, body)).task_id);
 }
 
-test("beside a working machine, calculators of another version fail no right input", async () => {
+test("stale calculators don't fail valid inputs while a working machine is available", async () => {
   await troika("circuits", "add", "native", ...NATIVE);
   const { stale, right } = staleFirst("native.mark");
   await machine("stale-1", { native: stale }, "native");
@@ -93,7 +99,7 @@ test("beside a working machine, calculators of another version fail no right inp
   expect(all.some(({ attempt = 1 }) => attempt > 1)).toBe(true);
 }, 90_000);
 
-test("a bad input fails at once if no other worker could take it, or if the calculator has an accepted proof", async () => {
+test("a bad input fails immediately if no other worker could take it, or if the calculator has an accepted proof", async () => {
   await troika("circuits", "add", "alone", ...NATIVE);
   const failed = { attempt: 1, error: expect.stringMatching(/^invalid-input/) };
   await machine("first", { alone: RIGHT }, "alone", {
@@ -118,7 +124,7 @@ test("a bad input fails at once if no other worker could take it, or if the calc
   expect(await ended("alone", { input: { p: 2, s: 13 } })).toMatchObject(failed);
 });
 
-/** Submits a right input, and returns the task once its first attempt has ended. */
+/** Submits a valid input, and returns the task once its first attempt has failed. */
 async function afterOneAttempt(circuit: string) {
   const { task_id } = await cluster.client.tasks.submit(circuit, { input: { p: 2, s: 3, n: 1 } });
   return eventually("an attempt has ended", async () => {
@@ -127,9 +133,11 @@ async function afterOneAttempt(circuit: string) {
   });
 }
 
-test("a right input waits while the only right calculator is down", async () => {
+test("a valid input waits while the only correct calculator is offline", async () => {
   await troika("circuits", "add", "spot", ...NATIVE);
-  /** Each machine has the same command, and its calculator in another folder. */
+  /**
+   * Installs a calculator in its own directory, and returns an entry whose command differs only in that path.
+   */
   function installed(place: string, { witness: [, , text = ""] }: typeof RIGHT) {
     mkdirSync(at(place));
     writeFileSync(at(`${place}/calculator`), `exec sh -c '${text.replaceAll("'", "'\\''")}' "$@"`);
@@ -149,7 +157,7 @@ test("a right input waits while the only right calculator is down", async () => 
   expect(await cluster.client.tasks.wait(task_id)).toMatchObject({ status: "completed" });
 }, 90_000);
 
-test("a calculator that is replaced during a task does not reject it with the trust of the old one", async () => {
+test("a calculator that is replaced mid-task doesn't inherit the trust earned by the old one", async () => {
   await troika("circuits", "add", "replaced", ...NATIVE);
   writeFileSync(at("build"), "old");
   const replaces = `if grep -q '"n":' "$0"; then echo new > "$3"; ${REJECT}; fi; cp "$2/mul.wtns" "$1"`;
@@ -164,7 +172,7 @@ test("a calculator that is replaced during a task does not reject it with the tr
   expect(error).toMatch(/^input-unconfirmed/);
 });
 
-test("a calculator with accepted proofs ends a bad input at once on a new pool", async () => {
+test("a calculator with accepted proofs can fail a bad input immediately, even on a new pool", async () => {
   await troika("circuits", "add", "moved", ...NATIVE);
   for (const place of ["here", "there"]) writeFileSync(at(place), "");
   const entryAt = (place: string) => ({ moved: { witness: [...RIGHT.witness, at(place)] } });
@@ -178,7 +186,7 @@ test("a calculator with accepted proofs ends a bad input at once on a new pool",
   });
 });
 
-test("a rebuilt calculator ends a bad input once it has a proof of its own", async () => {
+test("a rebuilt calculator can fail a bad input once it has an accepted proof of its own", async () => {
   await troika("circuits", "add", "rebuilt", ...NATIVE);
   const first = await machine("old-build", { rebuilt: RIGHT }, "rebuilt");
   await ended("rebuilt", { input: { p: 2, s: 3 } });
@@ -189,9 +197,12 @@ test("a rebuilt calculator ends a bad input once it has a proof of its own", asy
   expect((await bad).error).toMatch(/^invalid-input/);
 });
 
-test("before any proof, a calculator whose .dat file is for another key fails no task", async () => {
+test("a calculator whose .dat file doesn't match the key can't fail tasks, even before the circuit's first proof", async () => {
   const { witness_size } = await readProvingKey(mul.zkey);
-  /** The file has a hash map of the inputs, the signal of each witness value, and then constants. */
+  /**
+   * Creates a calculator with a fake .dat file, which contains a hash map of the inputs, the signal of each
+   * witness value, and then constants.
+   */
   function withDat(name: string, values: number) {
     const words = [...Array(3 * 256).fill(0), ...Array(values).keys(), 2 ** 62];
     writeFileSync(at(`${name}.dat`), BigUint64Array.from(words, BigInt));
@@ -210,7 +221,7 @@ test("before any proof, a calculator whose .dat file is for another key fails no
   expect((await afterOneAttempt("fitting")).error).toMatch(/^invalid-input/);
 });
 
-test("with separate tenants, a pool of another token confirms a verdict, and a bad input still ends", async () => {
+test("with separate tenants, another token's pool can confirm a rejection, so a bad input still fails", async () => {
   const tokens = Object.entries({ root: "operator", stale: "prover", right: "prover" }).map(
     ([name, role]) => ({
       name,
@@ -243,7 +254,7 @@ test("with separate tenants, a pool of another token confirms a verdict, and a b
   expect(all.some(({ attempt = 1 }) => attempt > 1)).toBe(true);
 });
 
-test("the wasm overrules a calculator that has no accepted proof, or confirms it", async () => {
+test("the wasm double-checks a rejection by a calculator that has no accepted proof", async () => {
   await troika("circuits", "add", "with-wasm", "--zkey", mul.zkey, "--wasm", mul.wasm);
   const { log } = await machine("only", { "with-wasm": STALE }, "with-wasm");
   expect(await ended("with-wasm", { input: { p: 2, s: 5 } })).toMatchObject({
@@ -256,7 +267,7 @@ test("the wasm overrules a calculator that has no accepted proof, or confirms it
   );
 });
 
-test("--public in the order of the main component is refused by a .sym file, and without one the tasks' error names the registration", async () => {
+test("a misordered --public is rejected if there is a .sym file, and otherwise fails tasks with wrong-registration", async () => {
   const { zkey, sym } = circuitFiles("ordered");
   copyFileSync(zkey, at("lone.zkey"));
   const add = (key: string, names: string, ...flags: string[]) =>
@@ -267,7 +278,7 @@ test("--public in the order of the main component is refused by a .sym file, and
     "secret, which is not a public",
   );
   await add(zkey, "root,index", "--dry-run");
-  // A file of another circuit that happens to lie beside the key decides nothing.
+  // Another circuit's .sym file that happens to be next to the key is ignored.
   copyFileSync(mul.sym, at("lone.sym"));
   await add(at("lone.zkey"), "index,root");
 
@@ -278,7 +289,7 @@ test("--public in the order of the main component is refused by a .sym file, and
     expect((await ended("batched", body)).error).toMatch(/^wrong-registration: .*regist/);
 });
 
-test("a pattern serves new versions without an edit, and an exact name or a longer pattern wins", async () => {
+test("a pattern picks up new circuit versions, and an exact name or longer pattern takes precedence", async () => {
   const writes = (text: string) => ({ run: ["sh", "-c", `printf ${text} > "$0"`, "{output}"], strict: true });
   const entries = {
     "e*": writes("short"),
@@ -306,7 +317,7 @@ test("a pattern serves new versions without an edit, and an exact name or a long
   expect(tried.output).toContain("The proof is valid.");
 });
 
-test("pool --try runs the input of a failed task, with its files and its envelope", async () => {
+test("pool --try reruns a failed task's input, including its files and sealed envelope", async () => {
   await troika("circuits", "add", "failing", ...NATIVE);
   await machine("broken", { failing: STALE }, "failing", { TROIKA_IDENTITY_FILE: at("pool.key") });
   const shows = { failing: script('cat "$0"; echo; cp "$2/mul.wtns" "$1"') };
@@ -328,7 +339,7 @@ test("pool --try runs the input of a failed task, with its files and its envelop
   expect((await tryTask(short_id, "--identity", at("pool.key"))).output).toContain('"s":"77"');
 });
 
-test("pool --try needs no provers file for a task of a circuit with a wasm", async () => {
+test("pool --try works without a provers file if the task's circuit has a wasm", async () => {
   await troika("circuits", "add", "plain", "--zkey", mul.zkey, "--wasm", mul.wasm);
   const { task_id } = await cluster.client.tasks.submit("plain", { input: { p: 2, s: 13 } });
   await expect(troika("pool", "--try", task_id)).rejects.toThrow(/invalid-input.*Assert Failed/s);

@@ -1,5 +1,6 @@
-// The circuits themselves refuse false statements, also those that an input schema would accept: no witness exists for
-// them. The witness calculator's assertions are the circuit's constraints, so its errors prove this.
+// Checks that no witness exists for a false statement, even if the input schema would accept it. The witness
+// calculator asserts the circuit's constraints, so an assertion failure shows that the circuit itself rejects
+// the statement.
 
 import { readFileSync } from "node:fs";
 import { wtns } from "snarkjs";

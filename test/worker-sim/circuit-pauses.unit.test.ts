@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CircuitPauses } from "../../worker-sim/pool/jobs/circuit-pauses.ts";
 
-test("the pause of a circuit doubles from a minute to an hour, and reports during it do not extend it", () => {
+test("a circuit's pause doubles from a minute up to an hour, and isn't extended by reports during the pause", () => {
   vi.useFakeTimers({ toFake: ["performance"] });
   onTestFinished(() => void vi.useRealTimers());
   const pauses = new CircuitPauses();

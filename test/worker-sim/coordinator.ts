@@ -1,4 +1,7 @@
-/** The coordinator's side of the contract for provers, in memory: a queue, and what workers have said. */
+/**
+ * An in-memory fake of the cluster's worker API. It serves tasks from a queue, and records what workers
+ * report.
+ */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { RegisteredCircuit } from "../../worker-sim/prover/downloads/registered-circuit.ts";
@@ -10,13 +13,13 @@ export interface Coordinator {
   readonly url: string;
   /** What `GET /api/v1/circuits` lists. */
   readonly circuits: RegisteredCircuit[];
-  /** Given to the first worker that has announced the circuit. */
+  /** Pending jobs. Each goes to the first worker that pulls and has registered its circuit. */
   readonly queue: ProofJob[];
   readonly registrations: Body[];
-  /** By task. */
+  /** The bodies of completion requests, keyed by task ID. */
   readonly completed: Map<string, Body>;
   readonly failed: Map<string, Body>;
-  /** Shares that came with heartbeats. */
+  /** The progress values reported in heartbeats. */
   readonly progress: Set<unknown>;
   /** Tasks whose proofs are to be stopped. */
   readonly cancelled: Set<string>;
@@ -37,7 +40,7 @@ export async function startCoordinator(): Promise<Coordinator> {
 
   function answer(path: string, body: Body): unknown {
     const [, , , kind = "", id = "", action = ""] = path.split("/");
-    // Pages of one circuit.
+    // Return one circuit per page.
     if (kind.startsWith("circuits")) {
       const place = Number(new URLSearchParams(kind.split("?")[1]).get("cursor"));
       const next = place + 1 < coordinator.circuits.length ? { next_cursor: String(place + 1) } : {};
@@ -75,7 +78,7 @@ export async function startCoordinator(): Promise<Coordinator> {
     for await (const chunk of request) text += chunk;
     if (request.method === "DELETE") return void response.writeHead(204, { "x-request-id": "r" }).end();
     const reply = answer(request.url ?? "", JSON.parse(text || "{}"));
-    // A pull of the contract waits; here the pool just comes again.
+    // A real pull is a long poll. Here we respond after a short delay, and the pool simply pulls again.
     if (request.url?.endsWith("/pull")) await new Promise((resolve) => setTimeout(resolve, 50));
     response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(reply));
   });

@@ -1,4 +1,4 @@
-/** The pool's decisions, one at a time. test/real-fleet has them in real pools. */
+/** Unit tests for the pool's decision functions. test/real-fleet exercises them in real pools. */
 import { expect, test } from "vitest";
 import { blame } from "../../worker-sim/failures/blame.ts";
 import { changeCosts } from "../../worker-sim/commands/decisions.ts";
@@ -19,7 +19,7 @@ test.each([
   "failed to allocate 34359738368 bytes",
   "cudaErrorMemoryAllocation",
   "fatal error: runtime: out of memory",
-])("stderr with %j is a machine's lack of memory", (stderr) => {
+])("%j on stderr means that the machine ran out of memory", (stderr) => {
   expect(blame("exit-101", stderr)).toEqual({ cause: "machine", lacks: "memory", retryable: true });
 });
 
@@ -29,7 +29,7 @@ test.each([
   "DriverError(CUDA_ERROR_NO_DEVICE)",
   "there is no CUDA device",
   "write: No space left on device",
-])("stderr with %j is another fault of the machine", (stderr) => {
+])("%j on stderr is a machine fault unrelated to memory", (stderr) => {
   expect(blame("exit-1", stderr)).toEqual({ cause: "machine", retryable: true });
 });
 
@@ -37,15 +37,15 @@ test.each([
   "malloc(): corrupted top size",
   "malloc.c:2379: sysmalloc: Assertion `old_top' failed.",
   "using CUDA device 0\nconstraint 17 failed",
-])("stderr with %j is the task's fault", (stderr) => {
+])("%j on stderr is blamed on the task", (stderr) => {
   expect(blame("exit-1", stderr)).toEqual({ cause: "task", retryable: true });
 });
 
-test("exit code 65 is final whatever stderr says", () => {
+test("exit code 65 is never retried, regardless of stderr", () => {
   expect(blame("invalid-input", "malloc failed")).toEqual({ cause: "task", retryable: false });
 });
 
-test("only the cluster that granted a lease can say that it is unknown or lost", () => {
+test("the pool believes that a lease is unknown or lost only from the cluster that granted it", () => {
   expect([true, false].map((same) => afterRefusal("lease-unknown", same))).toEqual(["drop", "keep"]);
   expect([true, false].map((same) => afterDirective("lost", same))).toEqual(["stop", "go-on"]);
   expect([afterRefusal("lease-superseded", false), afterDirective("cancel", false)]).toEqual([
@@ -54,19 +54,19 @@ test("only the cluster that granted a lease can say that it is unknown or lost",
   ]);
 });
 
-test("a lease that the cluster may have taken away does not start unasked", () => {
+test("a lease that the cluster may have revoked doesn't start without permission", () => {
   const fresh = { phases: true, held_ms: 10, reported_waiting: false };
   const changes = [{}, { held_ms: 1_000 }, { reported_waiting: true }, { held_ms: 1_000, phases: false }];
   expect(changes.map((change) => startsUnasked({ ...fresh, ...change }))).toEqual([true, false, false, true]);
 });
 
-test("a pull is limited by places, by the machine's room and by the length of a heartbeat", () => {
+test("a pull is limited by lease capacity, machine capacity and the maximum heartbeat size", () => {
   const idle = { places: 4, placed: 0, held: 0, unstarted: 0, prefetch: 2, room: Infinity };
   const changes = [{}, { placed: 3 }, { room: 0 }, { room: 0, unstarted: 3 }, { held: 999 }];
   expect(changes.map((change) => leasesToPull({ ...idle, ...change }))).toEqual([4, 1, 2, 0, 1]);
 });
 
-test("a change costs what the first proof took longer, except for the circuit that will be loaded", () => {
+test("the cost of switching to a circuit is its first proof's extra time, unless it will already be loaded", () => {
   const timings = new Map([
     ["a", { first_ms: 2_200, later_ms: 200 }],
     ["b", { first_ms: 900 }],
@@ -84,7 +84,7 @@ test.each([
   ["proofs of 100 ms", 1, 0, 100, 6],
   ["proofs that have become a little longer", 6, 0, 400, 6],
   ["proofs that have become much longer", 6, 0, 5_000, 1],
-])("prefetching is as deep as %s need", (_, before, fetch_ms, proof_ms, depth) => {
+])("the prefetch depth adapts to %s", (_, before, fetch_ms, proof_ms, depth) => {
   expect(prefetchDepth(before, fetch_ms, proof_ms)).toBe(depth);
 });
 

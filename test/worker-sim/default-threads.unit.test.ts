@@ -1,4 +1,6 @@
-/** The default threads of a pool on machines of every shape, such as a small container on a large host. */
+/**
+ * Tests a pool's default thread count on a wide range of machines, such as a small container on a large host.
+ */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
@@ -14,7 +16,11 @@ afterEach(() => {
 
 const { readFileSync } = fs;
 
-/** @param kernelFiles replaces everything in /proc and /sys */
+/**
+ * Configures a pool on a mock machine with the given cores and memory.
+ *
+ * @param kernelFiles The complete contents of /proc and /sys, keyed by path.
+ */
 function poolOn(cores: number, bytes: number, env = {}, kernelFiles: Record<string, string> = {}) {
   vi.spyOn(fs, "readFileSync").mockImplementation((path, options) => {
     if (!/^\/(proc|sys)\//.test(String(path))) return readFileSync(path, options);
@@ -47,7 +53,7 @@ test("the default threads leave most of the memory for proofs, from 1 to 192 cor
   }
 });
 
-test("the default follows MEMORY_GB and PROOF_CORES, and CONCURRENCY replaces it", () => {
+test("the default depends on MEMORY_GB and PROOF_CORES, and CONCURRENCY overrides it", () => {
   const threadsWith = (env: object) => poolOn(24, 64e9, env).threads;
   expect(threadsWith({ MEMORY_GB: "2" })).toBe(4);
   expect(threadsWith({ MEMORY_GB: "2", PROOF_CORES: "1" })).toBe(9);
@@ -71,9 +77,12 @@ test.each([
     3e9,
     "a proof needs about 3 GB and the pool itself 840 MB, but this pool has 1.72 GB (MEMORY_GB). Give the machine or container more memory",
   ],
-])("a refusal names figures that add up, and what to change, with %j", (env, bytes, message) => {
-  expect(() => poolOn(24, 2 ** 31, env).machine.assertFits(proofOf(bytes))).toThrow(message);
-});
+])(
+  "with %j, the out-of-memory error reports consistent numbers and suggests a fix",
+  (env, bytes, message) => {
+    expect(() => poolOn(24, 2 ** 31, env).machine.assertFits(proofOf(bytes))).toThrow(message);
+  },
+);
 
 const v1 = (root: string, quota: number) => ({
   "/proc/self/cgroup": "5:cpuset:/\n4:cpu,cpuacct:/docker/a b\n3:memory:/docker/a b\n0::/",

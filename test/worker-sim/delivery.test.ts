@@ -1,4 +1,4 @@
-/** How long the pool holds on to a result that the coordinator has not taken yet. */
+/** Tests when the pool keeps retrying a result that the cluster hasn't accepted yet. */
 import { expect, test } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
 import { untilDefinite } from "../../worker-sim/pool/delivery/delivery.ts";

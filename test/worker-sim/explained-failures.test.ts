@@ -1,4 +1,7 @@
-/** The mistakes that developers make with a new circuit, and what the CLI, a real cluster and a pool tell them. */
+/**
+ * Tests how the CLI, a real cluster and a pool explain the mistakes that developers commonly make with a new
+ * circuit.
+ */
 import { globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -59,7 +62,7 @@ test("an input list is shown only on request, and survives an export and import"
   });
 });
 
-test("a missing or misspelled private signal is named", async () => {
+test("the error identifies a missing or misspelled private signal", async () => {
   expect((await finished("mul", { input: { p: 2 } })).error).toMatch(
     /^invalid-input: .*missing "s".*p and s/,
   );
@@ -68,7 +71,7 @@ test("a missing or misspelled private signal is named", async () => {
   expect((await finished("shapes", { input: { ...others, S: s } })).error).toContain('Did you mean "s"?');
 });
 
-test("an input without its wrapper, or with two, is shown the expected shape", async () => {
+test("the error for a missing or doubled input wrapper shows the expected shape", async () => {
   const { input } = CIRCUITS.mul;
   await expect.soft(finished("mul", input)).rejects.toThrow('{"input":{"p":…}}');
   await expect(finished("mul", { input: { input } })).rejects.toThrow(/twice.*\{"input":\{"p":…\}\}/);
@@ -103,7 +106,7 @@ test("a failed constraint points to pool --try, which prints log() and saves onl
   expect(JSON.stringify([task, pool.log])).not.toContain("s is 13");
 });
 
-test("tasks of an old wasm with a new zkey fail as wasm-mismatch, even when sealed", async () => {
+test("tasks fail as wasm-mismatch if an old wasm is paired with a new zkey, even when sealed", async () => {
   const sealed = await seal("stale", { input: { p: 2, s: 3 } }, { recipient, public: ["p"] });
   const bodies = [sealed, ...Array.from({ length: FAILING_FROM }, (_, n) => ({ input: { p: 2, s: n + 4 } }))];
   for (const task of await Promise.all(bodies.map((body) => finished("stale", body))))
@@ -118,7 +121,7 @@ test("tasks of an old wasm with a new zkey fail as wasm-mismatch, even when seal
   await expect(add("tried", mul2.wasm, mul.zkey, "--try", at("input.json"))).rejects.toThrow("don't match");
 });
 
-test("if a prover can't say why it has no proof, the waiting reason lists the witness and the files", async () => {
+test("after an unexplained no-proof failure, the waiting reason points to the witness and the registered files", async () => {
   const { circuits, tasks, workers } = cluster.client;
   const [labels, worker_id, boot_id] = [{ prover: "own" }, "own", "boot"];
   await workers.register({

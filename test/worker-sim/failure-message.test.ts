@@ -1,4 +1,4 @@
-/** What remains of an input that a prover has printed. */
+/** Checks that input values printed by a prover are redacted from failure messages. */
 import { expect, test } from "vitest";
 import { createTail } from "../../worker-sim/subprocess/output.ts";
 import { failureMessage } from "../../worker-sim/pool/jobs/failure-message.ts";
@@ -10,7 +10,7 @@ test.each([
   ["quoted in part", LONG, `near '${LONG.slice(90, 120)}...'`, "near '[input]...'"],
   ["escaped as JSON", 'pass"word\n', String.raw`{"key":"pass\"word\n"}`, '{"key":"[input]"}'],
   ["a number", 12345678, "12345678 is not 12345678", "[input] is not [input]"],
-])("a secret that is %s is taken out", (_, key, printed, shown) => {
+])("redacts a secret that is %s", (_, key, printed, shown) => {
   const tail = createTail(undefined);
   tail.take(printed);
   expect(failureMessage(tail.text(), { inner: [{ key }], short: "no" })).toBe(shown);

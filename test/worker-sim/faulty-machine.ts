@@ -1,10 +1,13 @@
-/** Simulates a faulty machine by changing what the proving threads of this process are given. The provers themselves are real. */
+/**
+ * Simulates a faulty machine by tampering with the jobs sent to this process's proving threads. The provers
+ * themselves are real.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { Piscina } from "piscina";
 import { onTestFinished, vi } from "vitest";
 import type { ThreadOrder } from "../../worker-sim/prover/thread-job.ts";
 
-/** Applies `change` to every order until the test ends. */
+/** Applies `change` to every job sent to a proving thread, until the test ends. */
 export function changeOrders(change: (order: ThreadOrder) => ThreadOrder): void {
   const { run } = Piscina.prototype;
   const spy = vi.spyOn(Piscina.prototype, "run").mockImplementation(function (this: Piscina, order, options) {
@@ -21,7 +24,10 @@ export function withFlippedBit(witness: Uint8Array, bit: number): Buffer {
   return content;
 }
 
-/** Like bad RAM, flips another bit of the witness in each of the next `count` proofs from a witness file. The file itself stays intact. */
+/**
+ * Simulates bad RAM by flipping a different witness bit in each of the next `count` proofs that use a witness
+ * file. The original file stays intact.
+ */
 export function corruptProofs(count: number): void {
   let corrupted = 0;
   changeOrders((order) => {

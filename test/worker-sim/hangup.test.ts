@@ -1,4 +1,4 @@
-/** A pool's process gets SIGHUP while a command proves. */
+/** Tests what happens when a pool receives SIGHUP while a command is proving. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -12,7 +12,11 @@ import { startCoordinator } from "./coordinator.ts";
 const TROIKA = fileURLToPath(new URL("../../cli/troika.js", import.meta.url));
 const PROVE = `touch "$HOME/begun"; until [ -e "$HOME/finish" ]; do sleep 0.05; done; echo '{"proof":{},"public":[]}'`;
 
-/** @param shell runs the pool as "$@" */
+/**
+ * Starts a pool, and waits until its first proof is running.
+ *
+ * @param shell A shell script that launches the pool as "$@".
+ */
 async function proving(shell: string) {
   const HOME = mkdtempSync(join(tmpdir(), "troika-hangup-"));
   const coordinator = await startCoordinator();
@@ -59,7 +63,7 @@ async function proving(shell: string) {
   };
 }
 
-test("after two SIGHUPs and the loss of its output, a pool finishes its proof and leaves no input", async () => {
+test("after two SIGHUPs and a closed stdout, a pool finishes its proof and deletes the input", async () => {
   const { pool, exited, completed, inputs, finish } = await proving('exec "$@"');
   expect(inputs()).toHaveLength(1);
   pool.kill("SIGHUP");
@@ -70,7 +74,7 @@ test("after two SIGHUPs and the loss of its output, a pool finishes its proof an
   expect([await exited, [...completed.keys()], inputs()]).toEqual([[0, null], ["first"], []]);
 });
 
-test("under nohup, a pool goes on", async () => {
+test("under nohup, a pool keeps running after SIGHUP", async () => {
   const { pool, completed, finish } = await proving('exec nohup "$@" > nohup.out');
   pool.kill("SIGHUP");
   finish();

@@ -1,4 +1,7 @@
-/** When a pool with `IDLE_EXIT_MS` ends. Each call of `isBusy` is one look, which stands for 100 ms. */
+/**
+ * Tests when a pool with `IDLE_EXIT_MS` exits. Time is measured in calls to `isBusy`, which is polled every
+ * 100 ms.
+ */
 import { expect, test } from "vitest";
 import { drainWhenIdle } from "../../worker-sim/pool/idle-exit.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
@@ -42,7 +45,7 @@ async function looksUntilDrained(
 test.concurrent.each([
   ["taken", 6],
   ["failed", 4],
-] as const)("only an accepted proof restarts the time: an attempt that was %s", async (outcome, looks) => {
+] as const)("only an accepted proof resets the idle timer (outcome: %s)", async (outcome, looks) => {
   const isBusy = (look: number, metrics: PoolMetrics) => {
     if (look === 3) metrics.ended(outcome);
     return look === 3;
@@ -50,11 +53,11 @@ test.concurrent.each([
   expect(await looksUntilDrained(isBusy)).toBe(looks);
 });
 
-test.concurrent("the time begins with the first answer to a pull", async () => {
+test.concurrent("the idle timer starts with the first pull response", async () => {
   expect(await looksUntilDrained(() => false, 5)).toBe(7);
 });
 
-test.concurrent("a pool stays until the results of its spool are delivered", async () => {
+test.concurrent("a pool keeps running until its spooled results are delivered", async () => {
   const looks = await looksUntilDrained((look, _, { kept, redeliveries }) => {
     if (look === 1) kept.set("t", result);
     if (look === 4) {

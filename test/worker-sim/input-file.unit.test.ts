@@ -1,4 +1,4 @@
-/** The input that a command gets from a task's inline signals and its file `input`. */
+/** Tests how a task's inline signals and its `input` file are merged into a command's input. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { withInputFile } from "../../worker-sim/prover/files/input-file.ts";
 
 const LARGE = "340282366920938463463374607431768211457";
 
-test("gnark gets the large numbers of a file with all their digits, and a command of circom never a rounded one", async () => {
+test("large numbers in an input file stay exact for gnark, and are rejected rather than rounded for circom", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-input-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "input.json");

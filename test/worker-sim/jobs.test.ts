@@ -1,4 +1,4 @@
-/** What a pool holds: never more than its slots, and nothing twice. */
+/** Tests the table of leases that a pool holds, which must never exceed its slots or accept a lease twice. */
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { LeaseOffer } from "../../src/api/workers.ts";
@@ -34,7 +34,7 @@ test("a late pull response does not restore a lease that has ended", () => {
   expect([jobs.get("a"), jobs.knows("a"), jobs.knows("b")]).toEqual([undefined, true, false]);
 });
 
-test("the memory of ended leases is bounded and forgets the oldest first", () => {
+test("the history of finished leases is bounded, and drops the oldest first", () => {
   const jobs = new Jobs(1);
   for (let i = 0; i < 2_000; i++) {
     const job = jobs.add(lease(String(i)));
@@ -44,7 +44,7 @@ test("the memory of ended leases is bounded and forgets the oldest first", () =>
   expect(Array.from({ length: 2_000 }, (_, i) => jobs.knows(String(i))).filter(Boolean)).toHaveLength(1_000);
 });
 
-test("a wait for a change ends when a lease is added or removed", async () => {
+test("changed() resolves when a lease is added or removed", async () => {
   const jobs = new Jobs(1);
   const hasEnded = (wait: Promise<void>) => Promise.race([wait.then(() => true), setImmediate(false)]);
   const came = jobs.changed();
@@ -57,7 +57,7 @@ test("a wait for a change ends when a lease is added or removed", async () => {
   expect(await hasEnded(went)).toBe(true);
 });
 
-test("a proof goes on under a new lease of its task, unless it has failed, was stopped or has had its time", () => {
+test("a proof continues under a new lease for its task, unless it has failed, been stopped or timed out", () => {
   const next = { ...lease("a"), lease_id: "a.2", attempt: 2, max_runtime_ms: 60_000 };
   const after = (change: (job: Job) => unknown) => {
     const jobs = new Jobs(1);

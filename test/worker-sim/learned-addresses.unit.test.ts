@@ -1,4 +1,7 @@
-/** Where a pool's client sends its token. The hosts are small servers on this machine; test/hosts has the real ones. */
+/**
+ * Tests how a pool learns and fails over to other hosts' addresses, and which of them receive its token. The
+ * hosts here are small local mocks, while test/hosts uses real ones.
+ */
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
@@ -12,7 +15,7 @@ import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { AddressBook } from "../../worker-sim/pool/connection/address-book.ts";
 import { type ConnectOptions, connect, pace } from "../../worker-sim/pool/connection/connect.ts";
 
-// These tests ask where a pool tries again, not when.
+// Shorten the backoff, because these tests check where a pool retries, not when.
 vi.mock(import("../../src/client/backoff.ts"), async (original) => ({
   ...(await original()),
   backoff: () => 20,
@@ -51,7 +54,7 @@ async function startHost() {
     state: "serves" as "serves" | "down" | "cut-off" | "refuses" | "lacks-token",
     members: [] as Member[],
     requests: 0,
-    /** The paths of the requests that had the token. */
+    /** The paths of the requests that included the token. */
     trusted: [] as string[],
   };
   function note({ headers, url = "" }: IncomingMessage): void {
@@ -102,7 +105,7 @@ async function startPool(url: string, more: Partial<ConnectOptions> = {}) {
     lines,
     client,
     listen: () => client.workers.hints("w", "b", signal),
-    /** Resolves with the address that has answered. */
+    /** Sends a heartbeat, and resolves with the URL of the host that responded, or with the error code. */
     beat: () =>
       client.workers.heartbeat("w", { boot_id: "b", leases: [] }, { retry_for_ms: 0 }).then(
         ({ request_id }) => request_id,
@@ -121,7 +124,7 @@ async function startLearned() {
 }
 
 test.each(["down", "cut-off"] as const)(
-  "a pool leaves a configured host that is %s, and returns",
+  "a pool fails over from a configured host that is %s, and switches back when it recovers",
   async (state) => {
     pace.review_ms = 20;
     const { first, second, pool } = await startLearned();
@@ -135,7 +138,7 @@ test.each(["down", "cut-off"] as const)(
   },
 );
 
-test("only a configured host refuses the token for good, and another learned one may have it", async () => {
+test("a 401 is final only from a configured host; after one from a learned host, the pool tries the others", async () => {
   const hosts = await Promise.all([startHost(), startHost(), startHost()]);
   const [first, second, third] = hosts;
   first.members = hosts.map(({ url }, at) => member(at + 1, { client_urls: [url] }));
@@ -153,7 +156,7 @@ test("only a configured host refuses the token for good, and another learned one
   }
 });
 
-test("a refusal is an answer, and another configured address comes before a learned one", async () => {
+test("an API error doesn't trigger failover, and configured addresses are tried before learned ones", async () => {
   const [[first, second], other] = await Promise.all([startCluster(), startHost()]);
   other.members = first.members;
   const pool = await startPool(`${first.url},${other.url}`);
@@ -165,7 +168,7 @@ test("a refusal is an answer, and another configured address comes before a lear
   expect(second.trusted).toEqual([]);
 });
 
-test("a learned address with another founding gets no token, not even on the socket, and the pool says what to do", async () => {
+test("a learned address of a different cluster never receives the token, even over the socket, and the pool logs advice", async () => {
   const { first, second, pool } = await startLearned();
   first.state = "down";
   second.founding_id = "restored";
@@ -177,7 +180,7 @@ test("a learned address with another founding gets no token, not even on the soc
   expect(second.trusted).toEqual([]);
 });
 
-test("the socket goes to a learned address too", async () => {
+test("the socket also fails over to a learned address", async () => {
   const { first, second, pool } = await startLearned();
   first.state = "down";
   pool.listen();
@@ -204,7 +207,7 @@ test.each(["it has failed", "much time has passed"])(
 );
 
 test.each(["serves", "cut-off"] as const)(
-  "a new founding at a configured host (%s) ends the use of the old hosts",
+  "a pool discards its learned addresses when a configured host (%s) reports a new cluster identity",
   async (state) => {
     const { first, second, pool } = await startLearned();
     Object.assign(first, { state, founding_id: "restored" });
@@ -216,7 +219,7 @@ test.each(["serves", "cut-off"] as const)(
   },
 );
 
-test("a learned address that has failed is checked again, although another one has answered meanwhile", async () => {
+test("a learned address that has failed is checked again, even if another one has responded since", async () => {
   const [[first, second], third] = await Promise.all([startCluster(), startHost()]);
   first.members.push(member(3, { client_urls: [third.url] }));
   const pool = await startPool(first.url);
@@ -231,7 +234,7 @@ test("a learned address that has failed is checked again, although another one h
   expect(used.trusted).toEqual([]);
 });
 
-test("a restarted pool remembers the addresses, unless it has other configured ones or does not learn", async () => {
+test("a restarted pool remembers learned addresses, unless its configured ones changed or learning is off", async () => {
   const { first, second } = await startLearned();
   first.state = "down";
   expect(await (await startPool(`${first.url}/other`)).beat()).toBe("unreachable");
@@ -244,7 +247,7 @@ test.each<[string, (file: string) => void]>([
   ["is cut", (file) => writeFileSync(file, readFileSync(file).subarray(0, 30))],
   ["has another format", (file) => writeFileSync(file, '{"members":7}')],
   ["others can change", (file) => chmodSync(file, 0o666)],
-])("a file that %s is ignored, and replaced", async (_, damage) => {
+])("an address file that %s is ignored and replaced", async (_, damage) => {
   const { first, second, file } = await startLearned();
   damage(file);
   first.state = "down";
@@ -257,7 +260,7 @@ test.each<[string, (file: string) => void]>([
   expect(await (await startPool(first.url)).beat()).toBe(second.url);
 });
 
-test("a pool that cannot write the file warns, and uses what it has learned", async () => {
+test("a pool that can't write the address file warns, but still uses the learned addresses", async () => {
   const [first, second] = await startCluster();
   writeFileSync(join(directory, "file"), "");
   const pool = await startPool(first.url, { directory: join(directory, "file", "spool") });
@@ -268,7 +271,7 @@ test("a pool that cannot write the file warns, and uses what it has learned", as
 
 const ONE_HOST = "this pool can reach only one host";
 
-test("a pool warns while it can reach only one of several hosts, and reports the repair", async () => {
+test("a pool warns when it can reach only one of several hosts, and logs the recovery", async () => {
   pace.learn_ms = 20;
   const [first, second] = await startCluster();
   second.state = "down";
@@ -285,7 +288,7 @@ test.each([
   ["lead to the same host", { name: "coordinator-1" }, true],
   ["lead to different clusters", { name: "coordinator-2", founding_id: "older" }, true],
   ["lead to different hosts", { name: "coordinator-2" }, false],
-])("a pool whose two addresses %s counts its hosts", async (_, difference, warns) => {
+])("a pool counts its reachable hosts correctly when its two addresses %s", async (_, difference, warns) => {
   const [first, second] = await startCluster();
   first.name = "coordinator-1";
   Object.assign(second, difference);
@@ -294,7 +297,7 @@ test.each([
   expect(pool.lines.join().includes(ONE_HOST)).toBe(warns);
 });
 
-test("a pool of a single server reports a configured address that is unreachable, and nothing else", async () => {
+test("with a single server, a pool reports an unreachable configured address, but doesn't warn about having one host", async () => {
   const [server, mistyped] = await Promise.all([startHost(), startHost()]);
   server.members = [member(1, { client_urls: [server.url] })];
   mistyped.state = "down";
@@ -304,7 +307,7 @@ test("a pool of a single server reports a configured address that is unreachable
   expect(pool.lines.join()).not.toContain(ONE_HOST);
 });
 
-test("on Cloudflare, a pool asks once and stores nothing", async () => {
+test("on Cloudflare, a pool queries the members only once and stores no addresses", async () => {
   pace.learn_ms = 5;
   const host = await startHost();
   host.members = [member(1, { address: null }), member(2, { address: "REPLICA_2" })];
@@ -340,7 +343,7 @@ test("a member that is down keeps its addresses, and one that has moved or was r
   expect(await learn(down, moved)).toEqual(["https://name-2", "https://10.0.1.3"]);
 });
 
-test("a pool learns no other scheme, no loopback address of a distant host, and nothing but origins", async () => {
+test("a pool ignores addresses with a different scheme, a remote host's loopback addresses, and non-origin URLs", async () => {
   const client_urls = [
     "http://b",
     "https://localhost:8443",
@@ -352,7 +355,7 @@ test("a pool learns no other scheme, no loopback address of a distant host, and 
   expect(await bookFor("https://a")(member(2, { client_urls }))).toEqual(["https://c"]);
 });
 
-test("LEARN_ADDRESSES is on or off", () => {
+test("LEARN_ADDRESSES accepts only on or off", () => {
   expect(readPoolConfiguration({ LEARN_ADDRESSES: "off" }).learn_addresses).toBe(false);
   expect(() => readPoolConfiguration({ LEARN_ADDRESSES: "no" })).toThrow("on or off");
 });

@@ -1,4 +1,7 @@
-/** A pool with more circuits than its disk or its registration holds, with a real cluster. One command proves all circuits. */
+/**
+ * Tests a pool that serves more circuits than fit on its disk or in its registration. The cluster is real,
+ * and a single command proves all circuits.
+ */
 import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +15,10 @@ import { startPool } from "./own-pool.ts";
 const KEY_BYTES = 10_000;
 const names = (count: number) => Array.from({ length: count }, (_, n) => `c-${n}`);
 
-/** With `tokens`, the tenants are separate, and the pool has a prover's token. */
+/**
+ * Starts a cluster with `count` circuits, and a pool with disk space for `room_for` keys. With `tokens`,
+ * tenants are separate and the pool uses a prover token.
+ */
 async function setting(count: number, room_for: number, { tokens = false, has_keys = true } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "troika circuits "));
   const entries = ["operator", "prover"].map((role) => ({
@@ -64,7 +70,7 @@ async function setting(count: number, room_for: number, { tokens = false, has_ke
   return { client, pool, loads, prove, stored: () => readdirSync(join(folder, "files")).length };
 }
 
-test("a pool drops unused keys for a circuit that has a task, also with separate tenants", async () => {
+test("a pool evicts unused keys for a circuit that has a task, even with separate tenants", async () => {
   const { prove, stored, pool } = await setting(5, 2, { tokens: true });
   for (const name of [...names(5), "c-0"]) await prove(name);
   expect(stored()).toBe(2);
@@ -80,7 +86,7 @@ test("a circuit that is in use keeps its key, while others come and go", async (
   expect(pool.log.filter((line) => line.startsWith("circuit evicted")).join()).not.toContain("c-0");
 });
 
-test("two busy circuits take long turns in the room for one key", async () => {
+test("two busy circuits alternate without thrashing when only one key fits", async () => {
   const { prove, loads } = await setting(2, 1);
   const began_ms = performance.now();
   const proofs = [0, 0];
@@ -89,8 +95,9 @@ test("two busy circuits take long turns in the room for one key", async () => {
     for (; Math.min(...proofs) < 12; proofs[n] = (proofs[n] ?? 0) + 1) await prove(`c-${n}`);
   };
   await Promise.all([0, 0, 0, 0, 1, 1, 1, 1].map(keepBusy));
-  // A turn takes at least 1.5 s here. The first load, and the change for the last tasks, need none.
-  // A slow machine widens this bound, so served-circuits.unit.test.ts checks the length of a turn with a stopped clock.
+  // Each circuit keeps its key for at least 1.5 s here, and we allow extra loads at the start and for the
+  // last tasks. This bound is loose on a slow machine, so served-circuits.unit.test.ts checks the exact
+  // duration with a fake clock.
   expect(loads()).toBeLessThanOrEqual(3 + (performance.now() - began_ms) / 1_500);
 }, 90_000);
 
@@ -105,7 +112,7 @@ test("keys that fit are fetched in advance, and one that can never fit is report
   expect(pool.log.join()).not.toContain("circuit evicted");
 });
 
-test("a pool serves each of 105 circuits that has a task", async () => {
+test("a pool with 105 circuits also proves tasks for those beyond the 100 that it first offers", async () => {
   const { client, prove } = await setting(105, 105, { has_keys: false });
   const offered = await eventually("100 circuits are offered", async () => {
     const { items } = await client.workers.list();

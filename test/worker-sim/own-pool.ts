@@ -1,11 +1,11 @@
-/** A pool in the process of the test, which reads the list of circuits often. */
+/** Runs a pool inside the test process, with a short polling interval for the circuit list. */
 import { createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
 import { PoolMetrics } from "../../worker-sim/pool/metrics.ts";
 import { createPool } from "../../worker-sim/pool/pool.ts";
 
 export interface OwnPool {
-  /** Each line has the message, and then its fields as JSON. */
+  /** The pool's log. Each line contains the message, followed by its fields as JSON. */
   readonly log: string[];
   stop(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** What the environment tells a pool, and that a wrong value is one sentence with name, value and what is allowed. */
+/**
+ * Tests how a pool reads its settings from the environment. An invalid value must produce an error that
+ * states the variable, its value and what is allowed.
+ */
 
 import { expect, test } from "vitest";
 import { usableCores } from "../../process/cgroup.ts";
@@ -65,7 +68,7 @@ test.each([
   [{ DRAIN_MS: "-1" }, 'DRAIN_MS is "-1", but it must be a whole number from 0 to'],
   [{ CIRCUITS: "range,a b" }, `CIRCUITS is "range,a b", but "a b" isn't a valid`],
   [{ WORKER_ID: "a b" }, 'WORKER_ID is "a b", but it must be 1 to 128 letters'],
-])("%j is refused", (env, sentence) => {
+])("rejects %j", (env, sentence) => {
   expect(() => readPoolConfiguration(env)).toThrow(UsageProblem);
   expect(() => readPoolConfiguration(env)).toThrow(sentence);
 });

@@ -1,4 +1,7 @@
-/** A running pool learns of circuits, proves them in threads and by commands, and ends without leaving anything. */
+/**
+ * Checks that a running pool discovers circuits, proves them with threads and commands, and cleans up when it
+ * exits.
+ */
 import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
@@ -73,7 +76,7 @@ test("CIRCUITS accepts patterns, for built-in and registered circuits", async ()
   expect(log.join()).not.toMatch(/other-v1|age-\*/);
 });
 
-test("a circuit is announced once its files are there, by the same process, and proved; retired, it is no more", async () => {
+test("a running pool advertises a new circuit once its files are downloaded, proves it, and withdraws it when retired", async () => {
   await start({});
   await until("the pool is registered", () => announced("pool-1").length === 1);
   server.cuts.push(0, 0, 0);
@@ -95,7 +98,7 @@ test("a circuit is announced once its files are there, by the same process, and 
   await until("it is announced no more", () => announced("pool-1").at(-1)?.includes("age-v1") === false);
 });
 
-test("a pool with a token reads nothing from its own machine, because users elsewhere choose URLs too", async () => {
+test("a pool with a token doesn't download from loopback addresses, because remote users can choose the URLs", async () => {
   await start({}, { TROIKA_TOKEN: "secret" });
   coordinator.circuits.push(registerPreimage(server, "age-v1"));
   await until("the download is refused", () => log.some((line) => line.startsWith("circuit not ready")));
@@ -103,7 +106,7 @@ test("a pool with a token reads nothing from its own machine, because users else
   expect(server.requests).toEqual([]);
 });
 
-test("files that arrive after their circuit was retired are not held", async () => {
+test("files that finish downloading after their circuit is retired are released", async () => {
   await start({});
   let delayed: ServerResponse | undefined;
   server.answer = (path, response) => {
@@ -126,7 +129,7 @@ test("files that arrive after their circuit was retired are not held", async () 
   await until("the pool holds no file", () => readdirSync(join(cache, "held", pool)).length === 0);
 });
 
-test("a command is a worker of its own, which reports progress, is stopped on request and never sees the token", async () => {
+test("a command runs as a separate worker, reports progress, can be canceled, and never sees the token", async () => {
   const script = join(directory, "prove.sh");
   writeFileSync(
     script,
@@ -161,7 +164,7 @@ test("a command is a worker of its own, which reports progress, is stopped on re
   expect(readdirSync(join(directory, "cache", "held"))).toEqual([]);
 });
 
-test("with IDLE_EXIT_MS, a pool outlasts a longer download and a longer proof, and then ends by itself", async () => {
+test("with IDLE_EXIT_MS, a pool keeps running through a long download and a long proof, and then exits", async () => {
   server.answer = (path, response) => {
     if (!path.endsWith(".zkey")) return false;
     setTimeout(() => response.end(server.files.get("/preimage.zkey")), 1_300);

@@ -1,4 +1,5 @@
-// The estimate that heartbeats carry: nothing before there is something to go by, and never finished before it is.
+// Tests the progress estimate sent in heartbeats. There is none until a circuit's first proof, and it never
+// reaches 100%.
 
 import { expect, test } from "vitest";
 import { Progress } from "../../worker-sim/pool/jobs/progress.ts";

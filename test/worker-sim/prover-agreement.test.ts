@@ -19,7 +19,7 @@ const { proof, public_inputs } = merkleFixture();
 type Submission = { readonly proof: SnarkjsProof; readonly signals: readonly string[] };
 const original: Submission = { proof, signals: public_inputs };
 
-/** snarkjs throws for some of what it refuses. */
+/** Verifies with snarkjs, which throws instead of returning false for some invalid proofs. */
 async function snarkjsAccepts({ proof, signals }: Submission): Promise<boolean> {
   return groth16.verify(key, signals, proof).catch(() => false);
 }
@@ -33,7 +33,8 @@ function rerandomised(random: Random): Submission {
   const [a, b, c] = [g1Of(proof.pi_a), g2Of(proof.pi_b), g1Of(proof.pi_c)];
   const [r, s] = [scalar(random), scalar(random)];
   const inverse = bn254.fields.Fr.inv(r);
-  // e(rA, B/r + s·delta) = e(A, B)·e(rA, s·delta) = e(A, B)·e(rs·A, delta), and C + rs·A takes it back.
+  // e(rA, B/r + s·delta) = e(A, B)·e(rA, s·delta) = e(A, B)·e(rs·A, delta), and using C + rs·A cancels the
+  // extra factor.
   const delta = g2Of(key.vk_delta_2);
   const randomised = {
     ...proof,
@@ -107,7 +108,7 @@ describe("snarkjs accepts every modified proof that our verifier accepts", () =>
       accepted++;
       expect(await snarkjsAccepts(submission), `${name}, seed ${seed}`).toBe(true);
     }
-    // What is touched is refused; what is only re-randomised is a proof as good as the first.
+    // Every tampered proof must be rejected, but a re-randomized proof is just as valid as the original.
     expect(accepted).toBe(name === "re-randomised" ? rounds : 0);
   });
 });
@@ -126,7 +127,7 @@ describe("our verifier is stricter than snarkjs", () => {
     ],
     ["a signal with a leading zero", { ...original, signals: public_inputs.map((signal) => `0${signal}`) }],
     ["a field that no proof has", { ...original, proof: { ...proof, note: "x" } as SnarkjsProof }],
-  ])("refuses %s, which snarkjs accepts", async (_, submission) => {
+  ])("rejects %s, which snarkjs accepts", async (_, submission) => {
     expect(await snarkjsAccepts(submission)).toBe(true);
     expect(ours(submission.proof, submission.signals).valid).toBe(false);
   });

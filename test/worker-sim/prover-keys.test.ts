@@ -1,4 +1,5 @@
-// The committed keys are those that the manifest lists, and the coordinator verifies with the key that belongs to them.
+// Checks that the committed keys match the manifest, and that the cluster uses the corresponding verifying
+// keys.
 
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -20,7 +21,7 @@ const manifest: Manifest = JSON.parse(
   readFileSync(new URL("worker-sim/circuits/manifest.json", project), "utf8"),
 );
 
-test("every file of the manifest has the hash that it lists", () => {
+test("every file in the manifest matches its listed hash", () => {
   for (const [name, made] of Object.entries(manifest.circuits)) {
     expect(Object.keys(made.files).length, name).toBeGreaterThanOrEqual(4);
     for (const [file, expected] of Object.entries(made.files)) {

@@ -1,4 +1,5 @@
-// Real proofs from real threads, judged by our verifier and by snarkjs. The verifier's own tests use one that was made before.
+// Generates proofs on real threads, and checks them with both our verifier and snarkjs. The verifier's own
+// tests use a precomputed proof instead.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { constants, getPriority } from "node:os";
@@ -35,7 +36,7 @@ describe("a proof made in a thread", () => {
     [6, 5],
     [1000, 999],
   ])(
-    "of %i leaves, the one at %i, is accepted by our verifier and by snarkjs, with the task's own signals",
+    "for %i leaves and index %i has the task's public signals, and passes both our verifier and snarkjs",
     async (count, index) => {
       const { job, public_inputs } = task(leaves(count), index);
       const proved = await prover.prove(job);
@@ -87,7 +88,7 @@ describe("a job that cannot be proved fails with a reason", () => {
 });
 
 describe("an aborted job", () => {
-  test("ends at once and frees its thread for the next", async () => {
+  test("stops immediately and frees its thread for the next job", async () => {
     const abort = new AbortController();
     const cancelled = prover.prove(task(["01"], 0).job, { signal: abort.signal });
     const waiting = task(["02"], 0);
@@ -98,13 +99,13 @@ describe("an aborted job", () => {
     expect(merkle.verify(proved.proof, proved.public_inputs, waiting.public_inputs)).toEqual({ valid: true });
   });
 
-  test("is not started if its signal was aborted before", async () => {
+  test("doesn't start if its signal is already aborted", async () => {
     const job = prover.prove(task(["01"], 0).job, { signal: AbortSignal.abort() });
     await expect(job).rejects.toMatchObject({ name: "AbortError" });
   });
 });
 
-test("closing ends the threads, and jobs that are not finished reject with an AbortError", async () => {
+test("close() terminates the threads, and unfinished jobs reject with an AbortError", async () => {
   const short = createProver({ threads: 1 });
   const running = short.prove(task(["01"], 0).job);
   const ended = expect(running).rejects.toMatchObject({ name: "AbortError" });
@@ -112,14 +113,14 @@ test("closing ends the threads, and jobs that are not finished reject with an Ab
   await ended;
 });
 
-test("a prover announces its circuits with the hash of the key that they are verified with", () => {
+test("a prover lists each circuit with the hash of its verifying key", () => {
   const known = [...circuitsOf({ bench: true }).values()].map(({ name, vk_hash }) => ({ name, vk_hash }));
   expect(known).toContainEqual({ name: "merkle", vk_hash: merkle.vk_hash });
   expect(prover.circuits).toEqual(known);
 });
 
 test.runIf(process.platform === "linux" && getPriority() < constants.priority.PRIORITY_BELOW_NORMAL)(
-  "the proving thread and its helper have a lower priority than the main thread and those that it shares with them",
+  "only the proving thread and its helper run at a lower priority, not the main thread or shared threads",
   async () => {
     await prover.prove(task(["01"], 0).job);
     const threads = readdirSync("/proc/self/task").map((id) => {

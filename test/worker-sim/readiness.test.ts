@@ -1,4 +1,4 @@
-/** What `troika pool` tells an orchestrator: whether a rollout may go on, and how much memory it takes. */
+/** Tests what `troika pool` reports to an orchestrator: its readiness and its memory usage. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -23,7 +23,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
 });
 
-/** Returns the address of a pool's metrics, after it has logged `line`. */
+/** Starts a pool, waits until it logs `line`, and returns the URL of its metrics server. */
 async function startPool(line: string, TROIKA_URL: string, more = {}): Promise<string> {
   const port = await freePort();
   const own = { TROIKA_URL, CONCURRENCY: "1", METRICS_HOST: "127.0.0.1", METRICS_PORT: String(port) };
@@ -42,7 +42,7 @@ async function startPool(line: string, TROIKA_URL: string, more = {}): Promise<s
 const readinessAfter = async (line: string, url: string) =>
   (await fetch(`${await startPool(line, url)}/readyz`)).status;
 
-test("a pool is ready once it has registered, and not with a wrong address", async () => {
+test("a pool is ready once it has registered, and isn't ready if its cluster address is wrong", async () => {
   const wrong = readinessAfter(" metrics ", `http://127.0.0.1:${await freePort()}`);
   expect(await Promise.all([wrong, readinessAfter(" registered ", cluster.url)])).toEqual([503, 200]);
 });
@@ -57,7 +57,7 @@ test("a pool with 16 threads starts without a warning", async () => {
   expect(log).not.toContain("Warning");
 });
 
-test.runIf(process.platform === "linux")("the memory of a pool includes that of its commands", async () => {
+test.runIf(process.platform === "linux")("a pool's memory gauge includes its commands", async () => {
   const HELD_BYTES = 200e6;
   const run = [
     process.execPath,

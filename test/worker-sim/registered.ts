@@ -1,4 +1,7 @@
-/** The circuit `preimage` as if an operator had registered it, with its files in a bucket on this machine. */
+/**
+ * Presents the built-in `preimage` circuit as if an operator had registered it, with its files on a local
+ * file server.
+ */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { poseidon2 } from "poseidon-lite";
@@ -32,13 +35,13 @@ export function registerPreimage(server: FileServer, name: string): RegisteredCi
   };
 }
 
-/** What a pool reserves for one such proof, with its key. */
+/** Returns the memory that a pool reserves for one preimage proof, including its key. */
 export async function preimageBytes(): Promise<number> {
   const { demand } = await estimateOf(builtInFiles("preimage"), { rapidsnark: false, built_in: true });
   return demand.bytes + (demand.built_in?.key_bytes ?? 0);
 }
 
-/** A lease of it, and the public signals that its proof must have. */
+/** Returns a preimage job for the given circuit name, and the expected public signals. */
 export function preimageJob(circuit: string): { readonly job: ProofJob; readonly public_inputs: string[] } {
   const context = "12345";
   const job = { circuit, task_id: crypto.randomUUID(), input: { preimage: ["7", "8"] }, context };

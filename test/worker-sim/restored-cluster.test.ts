@@ -1,4 +1,7 @@
-/** A pool with a fixed `WORKER_ID`, whose cluster is replaced by one that has imported a backup. The backup names a process of that worker. */
+/**
+ * Tests a pool with a fixed `WORKER_ID` whose cluster is restored from a backup. The backup contains a
+ * registration for that worker, possibly from an earlier process.
+ */
 import { expect, type TestContext, test } from "vitest";
 import { deferred } from "../../src/client/deferred.ts";
 import { createClient } from "../../src/client/index.ts";
@@ -10,7 +13,10 @@ import { prover } from "../cluster/shared-prover.ts";
 const OPTIONS = { variables: { REPLICAS: "1", LEASE_MS: "9000" } };
 const WORKER = { worker_id: "fixed", max_concurrent_tasks: 1, circuits: [] };
 
-/** Makes the backup, and then starts the process `running`. Its pool turns to the restored cluster when the first one stops. */
+/**
+ * Backs up a cluster in which the worker is registered with `boot_id`, and starts a pool with the boot ID
+ * "running". Then stops that cluster, so that the pool fails over to the restored one.
+ */
 async function afterBackup(context: TestContext, boot_id: string, has_task: boolean) {
   const [first, restored] = [await ownCluster(context, OPTIONS), await ownCluster(context, OPTIONS)];
   const [before, after] = [createClient({ url: first.url }), createClient({ url: restored.url })];

@@ -1,4 +1,7 @@
-/** When a pool may end a task because of its witness. The cluster is real, and the workers only report failures. */
+/**
+ * Tests when a pool may permanently fail a task for having a wrong witness. The cluster is real, and the
+ * workers are stubs that report failures.
+ */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { confirmsWrongWitness, UNCONFIRMED, WASM_ONLY } from "../../worker-sim/prover/second-opinion.ts";
@@ -14,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test("a worker rejects a witness alone only if it fails twice in the same way, and only if no other worker is online", async () => {
+test("a worker rejects a witness on its own only after two identical failures, and only if no other worker is online", async () => {
   const job = { circuit: "merkle", task_id: await submitTask(cluster) };
   const client = createClient({ url: cluster.url });
   const isFinalFor = (id: string, fingerprint = "same") =>

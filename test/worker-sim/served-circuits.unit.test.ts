@@ -1,4 +1,4 @@
-/** What a pool does when its keys lack room. The cache and the downloads are real. */
+/** Tests what a pool does when its keys don't all fit in the cache. The cache and the downloads are real. */
 import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,10 @@ import { startFileServer } from "./artifacts/file-server.ts";
 
 const KEY_BYTES = 10_000;
 
-/** The pool has room for one of two keys, and has measured that room before the first download ended. */
+/**
+ * Sets up two keys and a cache that fits only one. The first free-space readings are stale, as if taken
+ * before the first download had finished.
+ */
 async function overbooked(turn_ms_min = 0, usedAt = (): number | undefined => undefined) {
   const directory = mkdtempSync(join(tmpdir(), "troika served "));
   const server = await startFileServer();
@@ -53,20 +56,20 @@ async function overbooked(turn_ms_min = 0, usedAt = (): number | undefined => un
   return { served, circuits, problems };
 }
 
-test("a key whose room another download has taken causes no warning, and replaces an unused key for a task", async () => {
+test("a key that loses its space to another download causes no warning, and evicts an unused key when it gets a task", async () => {
   const { served, circuits, problems } = await overbooked();
   expect(problems).toEqual([]);
   await served.meet({ waiting: new Map([["b", { waited_ms: 0, has_provers: false }]]), is_partial: false });
   expect({ circuits, problems }).toMatchObject({ circuits: [{ name: "b" }], problems: [] });
 });
 
-test("a pool that cannot see which circuits have tasks still asks for more room", async () => {
+test("a pool that can't see which circuits have tasks still suggests raising ARTIFACTS_GB", async () => {
   const { served, problems } = await overbooked();
   await served.reportDormant();
   expect(problems.join()).toContain("Raise ARTIFACTS_GB");
 });
 
-test("two circuits with tasks each keep the room for a whole turn, however long the machine takes", async () => {
+test("two busy circuits competing for the cache each keep their key for a full turn", async () => {
   const TURN_MS = 1_500;
   vi.useFakeTimers({ toFake: ["Date"] });
   onTestFinished(() => void vi.useRealTimers());

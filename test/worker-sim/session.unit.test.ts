@@ -1,11 +1,14 @@
-/** Heartbeats while other requests fail or a proxy asks for a pause. */
+/** Tests heartbeat timing when requests fail or a proxy sends Retry-After. */
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { createSession } from "../../worker-sim/pool/worker/session.ts";
 
-/** Seconds at which heartbeats are sent. Only the first is answered, so the lease expires at 60. */
+/**
+ * Simulates a session, and returns the times of its heartbeats in seconds. Only the first one succeeds, so
+ * the lease expires at 60 s.
+ */
 async function heartbeats(
   headers: Record<string, string>,
   logged: number[] = [],
@@ -37,7 +40,7 @@ async function heartbeats(
   });
   vi.spyOn(Date, "now").mockImplementation(() => now);
   vi.spyOn(timers, "setTimeout").mockImplementation(async (ms = 0) => {
-    // As before each pull.
+    // The pool calls this before each pull.
     await session.confirmLeases();
     now += ms;
     if (now > 90_000) over.abort();
@@ -52,11 +55,11 @@ async function heartbeats(
   return times;
 }
 
-test("a failed heartbeat is repeated soon", async () => {
+test("a failed heartbeat is retried quickly", async () => {
   expect((await heartbeats({})).slice(0, 4)).toEqual([0, 10, 10.5, 11]);
 });
 
-test("an outage is logged once in each interval, not at each repeat", async () => {
+test("an outage is logged once per heartbeat interval, not on every retry", async () => {
   const logged: number[] = [];
   await heartbeats({}, logged);
   expect(logged).toEqual([10, 20, 30, 40, 50, 60, 70, 80, 90]);
@@ -66,14 +69,14 @@ test("heartbeats wait for Retry-After", async () => {
   expect((await heartbeats({ "retry-after": "12" })).slice(0, 5)).toEqual([0, 10, 22, 34, 46]);
 });
 
-test("a Retry-After that is longer than the lease does not cost it", async () => {
+test("a Retry-After longer than the lease is shortened, so that heartbeats are retried before it expires", async () => {
   const times = await heartbeats({ "retry-after": "3600" });
   expect(times.map(Math.floor)).toEqual([0, 10, 35, 47, 53, 56, 58, 59, 59, 60, 70, 80]);
 });
 
-test("heartbeats go on while a registration that asks again for a circuit gets no answer", async () => {
+test("heartbeats continue while re-registering a rejected circuit keeps failing", async () => {
   const over = new AbortController();
-  // The second answer is that of a restored cluster before its import.
+  // The second response simulates a restored cluster that hasn't imported its backup yet.
   const given = [["merkle"], []];
   let unanswered = 0;
   let heartbeats = 0;

@@ -1,4 +1,5 @@
-// snarkjs as the second opinion of tests: in this thread, with an engine that is built once and keeps nothing alive.
+// Sets up snarkjs as the tests' reference implementation. Its curve engine is built once and is
+// single-threaded, so no worker threads keep the process alive.
 
 import { curves } from "snarkjs";
 

@@ -1,4 +1,7 @@
-/** What the spool keeps and drops. test/real-fleet has it in pools that are killed. */
+/**
+ * Tests which results the spool retains and removes. test/real-fleet covers the spool in real pools that get
+ * killed.
+ */
 import { execFileSync } from "node:child_process";
 import {
   cpSync,
@@ -49,7 +52,7 @@ beforeEach(() => {
   };
 });
 
-test("a result leaves only with an answer of its own cluster, and no other sees it", async () => {
+test("a result is removed only when its own cluster responds, and is never sent to another cluster", async () => {
   const own = await scriptedServer(failing(409, "lease-superseded", false));
   const other = await scriptedServer(failing(404, "lease-unknown", false));
   await openSpool(directory, [own.url], log).put(RESULT);
@@ -64,7 +67,7 @@ test("a result leaves only with an answer of its own cluster, and no other sees 
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test("the file of a result is moved into the spool, is private, and leaves with it", async () => {
+test("a result's file is moved into the spool, made private, and deleted with the result", async () => {
   const output = join(directory, "receipt");
   writeFileSync(output, "bytes");
   const spool = openSpool(directory, [], log);
@@ -79,7 +82,7 @@ test("the file of a result is moved into the spool, is private, and leaves with 
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test("a folder is spooled without a copy of its bytes, is read as a tar file in any pieces, and leaves", async () => {
+test("a directory is spooled without copying, can be read in slices as a tar file, and is deleted afterward", async () => {
   const output = join(directory, "result");
   mkdirSync(join(output, "é b/empty"), { recursive: true });
   const files = {
@@ -111,7 +114,7 @@ test("a folder is spooled without a copy of its bytes, is read as a tar file in 
   expect(readdirSync(directory)).toEqual(["unpacked"]);
 });
 
-test("the spool of the release ffbbf97 is read whole", async () => {
+test("a spool written by release ffbbf97 is still fully readable", async () => {
   cpSync(new URL("spools/ffbbf97", import.meta.url), directory, { recursive: true });
   const found: object[] = [];
   for await (const { output, ...left } of openSpool(directory, ["https://troika.example"], log).left())
@@ -134,7 +137,7 @@ test("the spool of the release ffbbf97 is read whole", async () => {
   );
 });
 
-test("a result that an earlier pool left is kept if a restored cluster lacks its lease, and dropped if its own does", async () => {
+test("after lease-unknown, a spooled result is retained if the cluster was restored, and dropped otherwise", async () => {
   const answer = (founding_id: string): ClientOptions & { readonly url: string } => ({
     url: "http://localhost",
     fetch: async () => Response.json({ code: "lease-unknown", detail: "", founding_id }, { status: 404 }),
@@ -155,7 +158,7 @@ test("a damaged result is reported and removed when it is old; other files are l
   expect([logged, readdirSync(directory)]).toEqual([["spool error"], ["notes.json"]]);
 });
 
-test("a spool that cannot be written warns once, and the result goes on", async () => {
+test("an unwritable spool warns once, and doesn't block the result", async () => {
   writeFileSync(join(directory, "file"), "");
   const spool = openSpool(join(directory, "file", "spool"), [], log);
   for (const _ of [1, 2]) {
@@ -165,7 +168,7 @@ test("a spool that cannot be written warns once, and the result goes on", async 
   expect(logged).toEqual([expect.stringContaining("SPOOL_DIR")]);
 });
 
-test("what a full disk has cut off leaves with its result", async () => {
+test("a partial file left by a full disk is deleted with its result", async () => {
   const spool = openSpool(directory, [], log);
   await spool.put(RESULT);
   const [name = ""] = readdirSync(directory);
@@ -174,14 +177,14 @@ test("what a full disk has cut off leaves with its result", async () => {
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test("another's file that cannot be read does not hide the results", async () => {
+test("an unreadable, unrelated file doesn't hide the spooled results", async () => {
   const spool = openSpool(directory, [], log);
   await spool.put(RESULT);
   symlinkSync("loop", join(directory, "loop"));
   expect((await spool.left()[Symbol.asyncIterator]().next()).value).toMatchObject(RESULT);
 });
 
-test("a failed write is repeated until the result is delivered, and its file stays where the upload reads it", async () => {
+test("a failed write is retried until the result is delivered, without moving the file that the upload is reading", async () => {
   const [place, output] = [join(directory, "spool"), join(directory, "receipt")];
   writeFileSync(place, "");
   writeFileSync(output, "bytes");
@@ -200,7 +203,7 @@ test("a failed write is repeated until the result is delivered, and its file sta
   expect(readdirSync(directory, { recursive: true })).toEqual(["spool"]);
 });
 
-test("a running pool removes what a crash left half spooled, but not what another pool is writing", async () => {
+test("a running pool removes partial files left by a crash, but not those that another pool is still writing", async () => {
   vi.useFakeTimers({ toFake: ["Date", "setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
   const output = join(directory, "receipt");

@@ -1,8 +1,8 @@
-/** Where a pool keeps its files. */
+/** Tests how a pool chooses the directory for its files. */
 import { expect, test, vi } from "vitest";
 import { openStorage } from "../../worker-sim/pool/storage.ts";
 
-// Only root can become a user without an entry in /etc/passwd.
+// Simulate a user with no entry in /etc/passwd, because only root could really switch to one.
 vi.mock(import("node:os"), async (original) => ({
   ...(await original()),
   homedir() {

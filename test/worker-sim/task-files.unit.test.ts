@@ -7,7 +7,7 @@ import { openArtifactCache } from "../../worker-sim/artifacts/cache.ts";
 import { fetchTaskFiles } from "../../worker-sim/prover/downloads/task-files.ts";
 import type { ProofJob } from "../../worker-sim/contract/proof-job.ts";
 
-test("a parent's result that the store has lost names the parent, and says how to prove it anew", async () => {
+test("the error for a lost parent result identifies the parent and explains how to prove it again", async () => {
   const directory = await mkdtemp(join(tmpdir(), "task-files-"));
   onTestFinished(() => rm(directory, { recursive: true }));
   const parent = "019b5f3a-0000-7000-8000-00000000c41d";

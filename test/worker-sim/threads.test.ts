@@ -1,4 +1,7 @@
-/** The proving threads: the files of a task, their number, and rapidsnark in their place. */
+/**
+ * Tests the proving threads: how they use a task's files, how many are started, and proving with rapidsnark
+ * instead.
+ */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -49,7 +52,7 @@ const expected = [
 const mul = { circuit: "mul", task_id: "task", input: { p: 2 }, files: circuitFiles("mul"), expected };
 const invalid = (message: string) => ({ code: "invalid-input", message: expect.stringContaining(message) });
 
-test("the file `input` adds private signals, and may repeat those of the task", async () => {
+test("an `input` file adds private signals, and may repeat the task's inline signals", async () => {
   const run = (content: string | Buffer) => threads.run({ ...mul, task_files: { input: written(content) } });
   expect(await run('{"s":3}')).toMatchObject({ public_inputs: ["6", "2"] });
   expect(await run(Buffer.from('{"p":"0x2","s":4}', "utf16le"))).toMatchObject({ public_inputs: ["8", "2"] });
@@ -60,13 +63,13 @@ test("the file `input` adds private signals, and may repeat those of the task", 
   await expect(run("s=3")).rejects.toMatchObject(invalid("files.input is not JSON"));
 });
 
-test("a field that is no signal is named as such, also if its value is no number", async () => {
+test("an unknown input field is reported as unknown, even if its value isn't a number", async () => {
   const run = (input: object) => threads.run({ ...mul, input });
   await expect(run({ id: "user-1", p: 2, s: 3 })).rejects.toMatchObject(invalid('mul has no input "id"'));
   await expect(run({ p: 2, s: "three" })).rejects.toMatchObject(invalid("input.s is not an integer"));
 });
 
-test("the file `witness` replaces the calculation, if it fits task and key", async () => {
+test("a `witness` file replaces witness calculation if it matches the task and the key", async () => {
   const witness = join(folder, "witness.wtns");
   const run = async (name: "mul" | "mul3", input: object) => {
     await threads.run({ ...mul, files: circuitFiles(name), input, expected: [], witness_file: witness });
@@ -81,7 +84,10 @@ test("the file `witness` replaces the calculation, if it fits task and key", asy
   );
 });
 
-/** A process has other threads too, of which some come and go. */
+/**
+ * Returns whether an OS thread is a Node worker. The process has other threads too, which may exit at any
+ * time.
+ */
 function isWorkerThread(task: string): boolean {
   try {
     return readFileSync(`/proc/self/task/${task}/comm`, "utf8") === "WorkerThread\n";
@@ -102,7 +108,8 @@ test.runIf(process.platform === "linux")(
       own.run({ ...mul, input: CIRCUITS.mul.input }),
     ]);
     const before = count();
-    // A job that reads its input from a pipe keeps the first thread, and one core, until the pipe is written.
+    // A job that reads its input from a pipe occupies the first thread and one core until we write to the
+    // pipe.
     const input = join(folder, "pipe");
     execFileSync("mkfifo", [input]);
     const blocked = own.run({ ...mul, task_files: { input } });
@@ -118,8 +125,9 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-// Both crashes are rare races, so the tests look for their causes. This one is nodejs/node#53238.
-test("no module of a thread has a top-level await, during which its end can crash the whole pool", async () => {
+// The next two tests guard against crashes that are rare races, so they check for the causes instead. The
+// first is nodejs/node#53238.
+test("thread modules avoid top-level await, during which terminating the thread can crash the pool", async () => {
   const folder = fileURLToPath(new URL("../../worker-sim/prover", import.meta.url));
   const { errors } = await build({
     entryPoints: [join(folder, "thread/main.ts"), join(folder, "built-in/helper.ts")],
@@ -134,7 +142,7 @@ test("no module of a thread has a top-level await, during which its end can cras
   expect(errors).toEqual([]);
 });
 
-test("V8 frees no code of WebAssembly while threads prove, which can crash the whole pool on Node 24", () => {
+test("V8 doesn't garbage-collect WebAssembly code during proofs, which can crash the pool on Node 24", () => {
   const install = JSON.stringify(new URL("../mutation/install.ts", import.meta.url));
   const script = `(async () => {
     if (process.env.MUTATION) (await import(${install})).install(process.env.MUTATION);
@@ -151,7 +159,7 @@ test("V8 frees no code of WebAssembly while threads prove, which can crash the w
 });
 
 test.runIf(process.platform === "linux")(
-  "the prover's code does not grow with each shortage of memory",
+  "the prover's compiled code doesn't grow with each low-memory garbage collection",
   () => {
     const script = `(async () => {
     const threads = (await import(process.argv[1])).startThreads(1, 1);
@@ -184,7 +192,7 @@ describe("RAPIDSNARK", () => {
   const job = { ...mul, input: CIRCUITS.mul.input };
   const { signal } = new AbortController();
 
-  test("proves a built-in circuit, and leaves no witness", async () => {
+  test("proves a built-in circuit, and deletes the witness afterward", async () => {
     const rapidsnark = program('touch "$0.ran"; exec "$NODE" "$SNARKJS" groth16 prove "$@"');
     const prover = createProver({ threads: 1, rapidsnark });
     const { job, verify } = builtIn("preimage", { preimage: ["1", "2"] });
@@ -192,7 +200,7 @@ describe("RAPIDSNARK", () => {
     expect([existsSync(`${rapidsnark.program}.ran`), readdirSync(scratch)]).toEqual([true, []]);
   });
 
-  test("gets only Groth16 on BN254, and its failure is reported", async () => {
+  test("is used only for Groth16 on BN254, and its failures are reported", async () => {
     const failing = program("echo no memory >&2; exit 3");
     await expect(proveNatively(failing, threads.run, job, signal)).rejects.toMatchObject({
       code: "exit-3",
@@ -206,8 +214,8 @@ describe("RAPIDSNARK", () => {
     }
   });
 
-  // What follows is modelled on main_prover.cpp and prover.cpp of iden3/rapidsnark, 0.0.1 to 0.0.8.
-  test("writes no curve, and 0.0.7 pads both files with NUL", async () => {
+  // The following tests are modeled on main_prover.cpp and prover.cpp in iden3/rapidsnark 0.0.1 to 0.0.8.
+  test("may omit the curve field, and may pad both files with NUL as 0.0.7 does", async () => {
     const { job, verify } = builtIn("preimage", { preimage: ["1", "2"] });
     const made = await threads.run(job);
     if (made.type !== "proved") expect.unreachable();
@@ -221,7 +229,7 @@ describe("RAPIDSNARK", () => {
     }
   });
 
-  test("an invalid proof of its making is not returned", async () => {
+  test("fails the attempt if it produces an invalid proof", async () => {
     const { proof, public_inputs } = recorded("mul");
     const files = [{ ...proof, pi_c: proof.pi_a }, public_inputs].map((part) =>
       written(JSON.stringify(part)),
@@ -231,7 +239,7 @@ describe("RAPIDSNARK", () => {
   });
 
   test.runIf(availableParallelism() > 1 && openCoreSets(1))(
-    "keeps to its number of cores, and two proofs get different ones",
+    "is pinned to its share of the cores, and concurrent proofs get different cores",
     async () => {
       const core_sets = openCoreSets(1);
       const telling = { ...program("grep Cpus_allowed_list /proc/self/status >&2; exit 1"), core_sets };
@@ -242,7 +250,7 @@ describe("RAPIDSNARK", () => {
     },
   );
 
-  test("gets no circuit without public signals, which 0.0.8 cannot prove", async () => {
+  test("isn't used for circuits without public signals, which 0.0.8 can't prove", async () => {
     const nopub = { ...job, files: circuitFiles("nopub"), input: CIRCUITS.nopub.input, expected: [] };
     expect(await proveNatively(program("exit 1"), threads.run, nopub, signal)).toBeUndefined();
   });
@@ -258,14 +266,14 @@ describe("RAPIDSNARK", () => {
     ["a full disk, which it does not notice,", 'touch "$3" "$4"', "no-proof", "machine"],
     ["a processor without its instructions", "ulimit -c 0; kill -ILL $$", "killed-SIGILL", "machine"],
     ["a damaged key", "echo Error: Invalid section size >&2; exit 1", "exit-1", "task"],
-  ])("with %s blames the right party", async (_, script, code, fault) => {
+  ])("a failure caused by %s is attributed correctly", async (_, script, code, fault) => {
     await expect(proveNatively(program(script), threads.run, job, signal)).rejects.toMatchObject({
       code,
       fault,
     });
   });
 
-  test("is ended with its task", async () => {
+  test("is stopped when its task is aborted", async () => {
     const slow = program('touch "$0.ran"; sleep 600');
     const abort = new AbortController();
     const proving = proveNatively(slow, threads.run, job, abort.signal);
@@ -275,7 +283,7 @@ describe("RAPIDSNARK", () => {
     expect(readdirSync(scratch)).toEqual([]);
   });
 
-  test("must be a program when the pool starts", () => {
+  test("must point to an executable when the pool starts", () => {
     expect(readPoolConfiguration({ RAPIDSNARK: process.execPath }).rapidsnark).toBe(process.execPath);
     for (const RAPIDSNARK of [folder, join(folder, "none")]) {
       expect(() => readPoolConfiguration({ RAPIDSNARK })).toThrow("must be the path of an executable");

@@ -1,11 +1,13 @@
-/** A token in a file, as editors and secret stores leave it. */
+/** Tests reading a token from a file, including the quirks of files written by editors and secret stores. */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { tokenFile } from "../../worker-sim/pool/connection/token-file.ts";
 
-test("the file must have a token at the start; later the last good one stays", ({ onTestFinished }) => {
+test("the file must contain a token at startup, and the last valid token is used if it later doesn't", ({
+  onTestFinished,
+}) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-token-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "token");
@@ -22,13 +24,13 @@ test("the file must have a token at the start; later the last good one stays", (
   expect(token()).toBe("two");
 });
 
-test("a file that this user may not read is refused with the remedy", ({ onTestFinished }) => {
+test("the error for an unreadable file suggests a fix", ({ onTestFinished }) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-token-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const path = join(directory, "token");
   writeFileSync(path, "one");
   chmodSync(path, 0);
-  // Root reads every file.
+  // Drop privileges, because root can read any file.
   const isRoot = process.geteuid?.() === 0;
   if (isRoot) process.seteuid?.(65_534);
   try {

@@ -1,4 +1,7 @@
-/** What passes between a pool and the prover of a sealed task. test/cluster/sealed.test.ts has the whole way of such a task. */
+/**
+ * Tests the wrapper between a pool and the prover of a sealed task. test/cluster/sealed.test.ts covers sealed
+ * tasks end to end.
+ */
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import {
@@ -28,7 +31,10 @@ const body = await seal("echo", { input: { secret: 1 } }, { recipient, result_to
 const job: ProofJob = { circuit: "echo", task_id: "task", input: body.input, sealed: body.sealed };
 const PROVED = { proof: {}, public_inputs: [], duration_ms: 0 };
 
-/** What the pool would tell the cluster in its heartbeats. */
+/**
+ * Proves a sealed job with `prove`. In the result, `told` lists what the pool would report to the cluster in
+ * heartbeats.
+ */
 async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
   const told: unknown[] = [];
   const nothing = async (): Promise<void> => undefined;
@@ -54,7 +60,7 @@ async function proveWith(prove: Prover["prove"], given = job, abi?: Abi) {
   return { ...(await prover.prove(given, { turn, onProgress: (share) => void told.push(share) })), told };
 }
 
-test("neither the progress of a prover nor its reason for a wait is passed on", async () => {
+test("a prover's progress and its reason for stalling aren't revealed to the cluster", async () => {
   const { told } = await proveWith(async (_, options) => {
     options?.onProgress?.(0.731059);
     options?.turn?.stalled("https://example.com/secret does not answer", "server");
@@ -63,12 +69,12 @@ test("neither the progress of a prover nor its reason for a wait is passed on", 
   expect(told).toEqual(["A download is waiting for its server."]);
 });
 
-test("a lease that an older router has rendered is not proved, and spends no attempt", async () => {
+test("a sealed lease from an older router isn't proved, and doesn't use up an attempt", async () => {
   const { sealed: _, ...old } = { ...job, input: { troika_envelope: body.sealed.envelope, input: {} } };
   await expect(proveWith(async () => PROVED, old)).rejects.toMatchObject({ fault: "transient" });
 });
 
-test("a Noir proof must have the return value that only the envelope states", async () => {
+test("a Noir proof must match an expected return value that appears only in the envelope", async () => {
   const abi_type = { kind: "array", length: 2, type: { kind: "field" } } as const;
   const abi: Abi = { parameters: [], return_type: { abi_type, visibility: "public" } };
   const { input, sealed } = await seal(
@@ -82,7 +88,7 @@ test("a Noir proof must have the return value that only the envelope states", as
   await expect(returning("41", "40")).rejects.toMatchObject({ code: "invalid-input", retryable: false });
 });
 
-test("a result outlasts a full disk, and then exists only sealed", async () => {
+test("a result survives a temporarily full disk, and only its encrypted copy remains", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const [plain, witness] = [join(folder, "output"), randomBytes(2_500_000)];
@@ -99,7 +105,7 @@ test("a result outlasts a full disk, and then exists only sealed", async () => {
   expect(readdirSync(folder)).toEqual(["output.age"]);
 });
 
-test("sealing leaves another name of the result as it is", async () => {
+test("sealing a result doesn't modify other hard links to it", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   writeFileSync(join(folder, "kept"), "the witness");
@@ -109,7 +115,7 @@ test("sealing leaves another name of the result as it is", async () => {
   expect([opened, readFileSync(join(folder, "kept"), "utf8")]).toEqual(["the witness", "the witness"]);
 });
 
-test("a result that is a folder is sealed as its tar file, and then removed", async () => {
+test("a directory result is sealed as a tar file, and then removed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-unsealing-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const plain = join(folder, "output");
@@ -131,7 +137,7 @@ test.each([
   [["p.x", "p.y"], { p: [1, 2] }, { p: [1, 2] }],
   [["pair.0.x"], { pair: [{ x: 1 }] }, { pair: [{ x: 1 }] }],
 ])(
-  "with the public inputs %j, only these parts of a structure are in the clear",
+  "with the public inputs %j, only the matching parts of a nested input stay unencrypted",
   async (names, input, clear) => {
     expect((await seal("echo", { input }, { recipient, public: names })).input).toEqual(clear);
   },

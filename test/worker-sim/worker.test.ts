@@ -1,7 +1,7 @@
 /**
- * The worker pool against a real cluster on workerd, with real proofs. Faults are real where the cluster has them (a
- * leader stopped, a quorum lost); lost answers and a failing prover are made by wrapping fetch and prover. The pool as
- * a process, with its signals and exit codes, is shown with the launcher.
+ * Tests a pool worker against a real cluster on workerd, with real proofs. Cluster faults, such as a stopped
+ * leader or a lost quorum, are real too. Lost responses and prover failures are injected by wrapping `fetch`
+ * and the prover. The launcher's tests cover the pool as a process, including signals and exit codes.
  */
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -70,7 +70,7 @@ function startPool(
   return started;
 }
 
-/** A task of the circuit with the shortest proofs. */
+/** Submits a task for the circuit that is fastest to prove. */
 async function submitShort(options: object = {}): Promise<string> {
   const preimage = ["7", String(++contents)];
   const { status, body, text } = await cluster.post("/api/v1/tasks/preimage", { preimage, ...options });
@@ -134,7 +134,7 @@ describe("a running pool", () => {
     for (const task_id of task_ids) expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
   });
 
-  test("takes a task at once that is submitted while it waits", async () => {
+  test("picks up a task that is submitted while it is idle", async () => {
     const started = startPool();
     await logged(started, "registered");
     const task_id = await submitShort();
@@ -142,7 +142,7 @@ describe("a running pool", () => {
     expect((await taskOf(cluster, task_id)).worker_id).toBe(started.worker_id);
   });
 
-  test("tries a failed spool again before it ends, however long its pause has grown", async () => {
+  test("retries a failed spool write before exiting, however long the backoff has grown", async () => {
     const directory = mkdtempSync(join(tmpdir(), "troika-spool-"));
     onTestFinished(() => rmSync(directory, { recursive: true }));
     const place = join(directory, "spool");
@@ -154,7 +154,7 @@ describe("a running pool", () => {
       spool: {
         ...spool,
         put(result, signal) {
-          // Stretches the first pause to minutes.
+          // Stretch the first backoff to several minutes.
           const jitter = vi.spyOn(Math, "random").mockReturnValue(10_000);
           return spool.put(result, signal).finally(() => jitter.mockRestore());
         },
@@ -172,7 +172,7 @@ describe("a running pool", () => {
     await completed(task_id);
   });
 
-  test("shows why a result waits to be sealed, and gives its slot to the next task meanwhile", async () => {
+  test("reports why a result is waiting to be sealed, and gives its slot to the next task in the meantime", async () => {
     const room = deferred<void>();
     onTestFinished(() => room.resolve());
     const waiting = await submitShort();
@@ -197,7 +197,7 @@ describe("a running pool", () => {
     await completed(waiting);
   });
 
-  test("reports a failure of its prover, which spends an attempt, and the task is retried", async () => {
+  test("reports a prover crash as a failed attempt, and the task is retried", async () => {
     let failures = 0;
     const failing: Prover = {
       ...prover,
@@ -214,7 +214,7 @@ describe("a running pool", () => {
     expect(second).toMatchObject({ outcome: "completed" });
   });
 
-  test("logs that it receives no work if its keys differ from the coordinator's", async () => {
+  test("logs that its circuits were rejected if its keys differ from the cluster's", async () => {
     const foreign: Prover = { ...prover, circuits: [{ name: "merkle", vk_hash: "00" }] };
     await logged(
       startPool({ prover: foreign }),
@@ -224,7 +224,7 @@ describe("a running pool", () => {
     );
   });
 
-  test("does not wait in its first pull, because its idle time begins with the answer", async () => {
+  test("doesn't long-poll in its first pull, because the idle timer starts with the response", async () => {
     const waits: number[] = [];
     startPool({
       fetch(url, init) {
@@ -236,14 +236,14 @@ describe("a running pool", () => {
     expect(waits[0]).toBe(0);
   });
 
-  test("logs that its circuit is not registered if the cluster is empty, and blames no key", async () => {
+  test("logs that its circuit isn't registered if the cluster is empty, instead of blaming the key", async () => {
     const started = startPool({ prover: { ...prover, circuits: [{ name: "age-v1", vk_hash: "00" }] } });
     await logged(started, "rejected these circuits", "age-v1: there is no such circuit");
     expect(started.log.join()).not.toMatch(/different keys|vk_hash/);
   });
 
   test("stops the proof of a cancelled task, and the thread takes the next task", async () => {
-    // Told so by a heartbeat: after its first attempt timed out this task has failed.
+    // This task fails when its only attempt times out, and a heartbeat response then tells the pool to stop.
     const hopeless = await submitShort({ max_runtime_ms: 1, max_attempts: 1 });
     let begun = 0;
     const slow: Prover = {
@@ -269,7 +269,7 @@ describe("a cancellation", () => {
   test("stops the proof with the next heartbeat and frees its slot and thread", async () => {
     const task_id = await submitShort();
     let aborted = 0;
-    // A proof without an end, in a real thread.
+    // Simulate an endless proof by proving repeatedly on a real thread.
     const endless: Prover = {
       ...prover,
       prove: async (job, options) => {
@@ -292,7 +292,7 @@ describe("a cancellation", () => {
     const { status } = await cluster.post(`/api/v1/tasks/${task_id}/cancel`, {});
     expect(status).toBe(200);
     await eventually("the slot is free", async () => started.pool.held === 0);
-    // Not because the lease was lost.
+    // Check that it stopped because of the cancellation, and not because the lease was lost.
     await logged(started, "told to stop", task_id, '"directive":"cancel"');
     expect(aborted).toBe(1);
     await completed(await submitShort());
@@ -300,7 +300,10 @@ describe("a cancellation", () => {
 });
 
 describe("after a failure", () => {
-  /** Has a pool prove a task once these replicas have stopped. They start again with `mend`, or after the test. */
+  /**
+   * Assigns a task to a pool, stops the given replicas, and then lets the proof run. The replicas restart
+   * when `mend` is called or the test ends.
+   */
   async function proveWithout(
     replicas: Awaited<ReturnType<typeof followersOf>>,
     more: { fetch?: typeof fetch } = {},
@@ -331,7 +334,7 @@ describe("after a failure", () => {
     expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
   });
 
-  test("a proof that was made without a quorum is delivered when there is one", async () => {
+  test("a proof made without a quorum is delivered once quorum is restored", async () => {
     const answers: number[] = [];
     const watched: typeof fetch = async (input, init) => {
       const response = await fetch(input, init);
@@ -348,7 +351,7 @@ describe("after a failure", () => {
   });
 
   test.each(["pull", "complete"])(
-    "a %s whose answer is lost is repeated without doing anything twice",
+    "a %s request whose response is lost is retried without duplicating work",
     async (call) => {
       let lost = 0;
       const lossy: typeof fetch = async (input, init) => {
@@ -372,7 +375,7 @@ describe("after a failure", () => {
   test("a lease is fetched again if the response that granted it was lost, even while another pull waits", async () => {
     const started = startPool();
     await logged(started, "registered");
-    // The coordinator grants the lease to the pool, but the pool does not receive the response.
+    // Pull under the pool's identity, so that the cluster grants it a lease that it never hears about.
     const thief = new TestProver(cluster, started.worker_id);
     thief.boot_id = started.boot_id;
     const task_id = await eventually("a grant that passes the pool by", async () => {
@@ -384,7 +387,7 @@ describe("after a failure", () => {
     expect(await attemptsOf(cluster, task_id)).toHaveLength(1);
   });
 
-  test("a pool that the coordinator no longer knows registers again and continues", async () => {
+  test("a pool that the cluster has removed registers again and continues", async () => {
     const started = startPool();
     await logged(started, "registered");
     expect(await new TestProver(cluster, started.worker_id).remove()).toBe(204);
@@ -394,7 +397,7 @@ describe("after a failure", () => {
     await completed(await submitShort());
   });
 
-  test("a pool whose token is refused opens its socket anew, so that the old one does not keep it active", async () => {
+  test("a pool whose token is rejected reconnects its socket, so that the old one doesn't keep it marked active", async () => {
     let revoked = false;
     const problem = { code: "unauthorized", detail: "the token is unknown", retryable: false };
     const { pool } = startPool({
@@ -403,14 +406,14 @@ describe("after a failure", () => {
     });
     await eventually("the socket is open", async () => pool.hints?.open);
     revoked = true;
-    // A long pull from before may still get the first task.
+    // Submit several tasks, because a long poll that is already in flight may still get the first.
     const task_ids = [await submitShort(), await submitShort(), await submitShort()];
     await eventually("it has another socket", async () => (pool.hints?.connections ?? 0) > 1);
     revoked = false;
     for (const task_id of task_ids) await completed(task_id);
   });
 
-  test("a second process with the same name replaces the first, which ends with an error message", async () => {
+  test("a second process with the same worker ID replaces the first, which exits with an error", async () => {
     const first = startPool();
     await logged(first, "registered");
     const second = startPool({ worker_id: first.worker_id });
@@ -422,7 +425,9 @@ describe("after a failure", () => {
 });
 
 describe("draining", () => {
-  /** A pool with two tasks. Its proof of the first does not end until the test calls `finish`, or the pool stops it. */
+  /**
+   * Starts a pool with two tasks. The first proof blocks until the test calls `finish` or the pool aborts it.
+   */
   async function busy(drain_ms: number) {
     const task_ids = [await submitShort(), await submitShort()];
     const [begun, allowed] = [deferred<void>(), deferred<void>()];
@@ -445,7 +450,7 @@ describe("draining", () => {
   test("finishes the running proof, returns the waiting lease and removes the worker", async () => {
     const { started, task_ids, finish } = await busy(30_000);
     started.pool.drain();
-    // By the pool itself, at once, and not only by its removal.
+    // The pool must release the lease immediately, instead of relying on the worker's removal.
     await logged(started, "released", task_ids[1] ?? "");
     finish();
     await started.ended;
@@ -457,7 +462,7 @@ describe("draining", () => {
     await completed(task_ids[1] ?? "");
   });
 
-  test("returns all leases without spending an attempt if there is no time to finish", async () => {
+  test("returns all leases without using up attempts if there is no time to finish", async () => {
     const { started, task_ids } = await busy(0);
     started.pool.drain();
     await started.ended;
@@ -473,7 +478,7 @@ describe("draining", () => {
     for (const task_id of task_ids) await completed(task_id);
   });
 
-  test("ends at once if the pool never reached a coordinator", async () => {
+  test("finishes immediately if the pool never reached the cluster", async () => {
     const asked = Promise.withResolvers<void>();
     const nowhere: typeof fetch = () => {
       asked.resolve();
@@ -482,7 +487,7 @@ describe("draining", () => {
     const { pool, ended } = startPool({ fetch: nowhere });
     await asked.promise;
     pool.drain();
-    // Before any timer or answer could come.
+    // It must finish before any timer could fire or any response could arrive.
     expect(await Promise.race([ended.then(() => "ended"), setImmediate("waits")])).toBe("ended");
   });
 });

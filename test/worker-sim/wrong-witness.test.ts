@@ -1,4 +1,7 @@
-/** What one attempt makes of a task whose witness file or wasm yields no proof. The cluster's part is in second-opinion.test.ts. */
+/**
+ * Tests how a single attempt diagnoses a witness file or wasm that doesn't yield a proof.
+ * second-opinion.test.ts covers the cluster's role.
+ */
 import { createHash, randomUUID } from "node:crypto";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +32,10 @@ const folder = mkdtempSync(join(tmpdir(), "troika wrong witness "));
 const server = await startFileServer();
 const rules = { hosts: {}, loopback: true };
 const cache = await openArtifactCache({ directory: join(folder, "cache"), bytes_max: 1e9, rules });
-/** The fingerprints of the rejections. The cluster confirms each one, so only the attempt's own evidence protects the task. */
+/**
+ * The fingerprints of rejected witnesses. The stub below confirms every rejection, so only the attempt's own
+ * checks protect the task.
+ */
 const rejections: string[] = [];
 const prover = createProver({
   threads: 1,
@@ -95,7 +101,7 @@ test("without the built-in prover, the second proof completes a task whose first
   expect(await attempt("groth16-bls12381", served(witness))).toMatchObject({ public_inputs: ["6", "2"] });
 });
 
-test("an unreduced public signal is no fault, also without the built-in prover", async () => {
+test("an unreduced public signal is accepted, even without the built-in prover", async () => {
   const witness = await witnessOf("mul", { protocol: "groth16", curve: "bls12381" });
   witness.set(numberToBytesLE(6n + bls12_381.fields.Fr.ORDER, 32), WITNESS_HEAD_BYTES + 32);
   expect(await attempt("groth16-bls12381", served(witness))).toMatchObject({ public_inputs: ["6", "2"] });
@@ -120,7 +126,7 @@ test.each([
   expect(rejections).toEqual([]);
 });
 
-test("a machine that fails its self-test rejects no witness", async () => {
+test("a machine that fails its self-test doesn't reject witnesses", async () => {
   const right = await witnessOf("mul");
   // The self-test gets a witness that can't be proved.
   changeOrders((order) => (order.circuit === "preimage" ? { ...order, input: {} } : order));
@@ -131,7 +137,7 @@ test("a machine that fails its self-test rejects no witness", async () => {
 });
 
 test.each(SCHEMES.filter(({ protocol }) => protocol !== "groth16"))(
-  "$protocol on $curve: a right witness violates no gate",
+  "$protocol on $curve: a valid witness satisfies every gate",
   async (scheme) => {
     for (const name of ["mul", "shapes"] as const) {
       const { zkey } = circuitFiles(name, scheme);
@@ -162,7 +168,7 @@ function uniqueWasm(name: CircuitName, bytes = 50_000): Buffer {
   return Buffer.concat([code, Buffer.from(header), Buffer.alloc(size - 1, randomUUID())]);
 }
 
-/** Registers this wasm with the proving key of `mul`. */
+/** Registers the named circuit's wasm with the proving key of `mul`. */
 function withWasm(name: CircuitName, scheme?: (typeof SCHEMES)[number]) {
   const wasm = served(uniqueWasm(name));
   const zkey = served(readFileSync(circuitFiles("mul", scheme).zkey));
@@ -229,7 +235,7 @@ function overwrite(path: string, content: Buffer): void {
 
 // The wasm of mul2 calculates a wrong witness, and that of nopub rejects the input.
 test.each(["mul2", "nopub"] as const)(
-  "a cached wasm that has turned into %s is downloaded again",
+  "a cached wasm that has been silently overwritten with %s is downloaded again",
   async (other) => {
     const { wasm, prove } = withWasm("mul");
     overwrite(await cache.take(wasm), uniqueWasm(other));
@@ -240,7 +246,7 @@ test.each(["mul2", "nopub"] as const)(
 );
 
 test.each(["mul2", "nopub"] as const)(
-  "a loaded calculator that has turned into %s fails no attempt",
+  "an attempt succeeds even if the calculator in memory has been replaced by that of %s",
   async (other) => {
     const { wasm, prove, snarkjs } = withWasm("mul");
     const path = await cache.take(wasm);

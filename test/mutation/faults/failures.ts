@@ -63,7 +63,7 @@ export const failures: readonly Mutation[] = [
     after: "overdue_at !== undefined",
     killer: test(
       "test/simulated-fleet/simulation.test.ts",
-      "a machine that has lacked memory leaves the task to a busy one that has not",
+      "a machine that ran out of memory leaves the task to another machine, even a busy one",
     ),
   },
   {

@@ -2,7 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const SEEDS = "test/simulated-fleet/simulation.test.ts";
-const killer = test(SEEDS, "the fleet of seed %s keeps the invariants");
+const killer = test(SEEDS, "the invariants hold for seed %s");
 const ADVICE = "test/worker-sim/advice.unit.test.ts";
 const INCIDENTS = "test/simulated-fleet/incidents.test.ts";
 
@@ -77,7 +77,7 @@ export const fleet: readonly Mutation[] = [
     file: "worker-sim/pool/jobs/job-runner.ts",
     before: "else if (lease.halted) halt(job);",
     after: "",
-    killer: test(ADVICE, "a task whose grant is repeated during a pause does not start"),
+    killer: test(ADVICE, "a task doesn't start if its grant is resent while the circuit is paused"),
   },
   {
     id: "halted-lease-started",

@@ -11,7 +11,7 @@ export const learnedAddresses: readonly Mutation[] = [
     before: "({ founding_id }) => founding_id === this.founding_id",
     after: "() => true",
     killer: killer(
-      "a learned address with another founding gets no token, not even on the socket, and the pool says what to do",
+      "a learned address of a different cluster never receives the token, even over the socket, and the pool logs advice",
     ),
   },
   {
@@ -21,7 +21,7 @@ export const learnedAddresses: readonly Mutation[] = [
     before: "fallback?.lost(url, result);",
     after: "",
     killer: killer(
-      "a learned address that has failed is checked again, although another one has answered meanwhile",
+      "a learned address that has failed is checked again, even if another one has responded since",
     ),
   },
   {
@@ -38,7 +38,9 @@ export const learnedAddresses: readonly Mutation[] = [
     file: "worker-sim/pool/connection/address-book.ts",
     before: "void this.forget();",
     after: "",
-    killer: killer("a new founding at a configured host (%s) ends the use of the old hosts"),
+    killer: killer(
+      "a pool discards its learned addresses when a configured host (%s) reports a new cluster identity",
+    ),
   },
   {
     id: "learned-never-left",
@@ -46,7 +48,7 @@ export const learnedAddresses: readonly Mutation[] = [
     file: "worker-sim/pool/connection/connect.ts",
     before: "if (book.isAway) await book.review(signal);",
     after: "",
-    killer: killer("a pool leaves a configured host that is %s, and returns"),
+    killer: killer("a pool fails over from a configured host that is %s, and switches back when it recovers"),
   },
   {
     id: "learned-file-of-others",
@@ -54,7 +56,7 @@ export const learnedAddresses: readonly Mutation[] = [
     file: "worker-sim/pool/connection/address-file.ts",
     before: " || (stats.mode & 0o002) !== 0",
     after: "",
-    killer: killer("a file that %s is ignored, and replaced"),
+    killer: killer("an address file that %s is ignored and replaced"),
   },
   {
     id: "learned-scheme-unchecked",
@@ -63,7 +65,7 @@ export const learnedAddresses: readonly Mutation[] = [
     before: "new URL(url).protocol === scheme &&",
     after: "",
     killer: killer(
-      "a pool learns no other scheme, no loopback address of a distant host, and nothing but origins",
+      "a pool ignores addresses with a different scheme, a remote host's loopback addresses, and non-origin URLs",
     ),
   },
   {

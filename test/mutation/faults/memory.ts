@@ -5,7 +5,10 @@ const MACHINE = "worker-sim/machine/admission-control.ts";
 const MACHINE_TEST = "test/worker-sim/admission-control.test.ts";
 const CALCULATOR = "worker-sim/prover/calculator/calculator-code.ts";
 const FILES_TEST = "test/circuits/files.test.ts";
-const IN_TURN = test(MACHINE_TEST, "fallbacks give up their memory, and run in turn before any new proof");
+const IN_TURN = test(
+  MACHINE_TEST,
+  "fallbacks release their memory while they wait, and run one at a time before any new proof",
+);
 
 export const memory: readonly Mutation[] = [
   {
@@ -14,7 +17,10 @@ export const memory: readonly Mutation[] = [
     file: MACHINE,
     before: "if (built_in === undefined || this.#keys.has(built_in.zkey)) continue;",
     after: "if (built_in === undefined) continue;",
-    killer: test(MACHINE_TEST, "proofs with one key reserve it once, beside the pool's own memory"),
+    killer: test(
+      MACHINE_TEST,
+      "proofs that share a key reserve its memory only once, in addition to the pool's own",
+    ),
   },
   {
     id: "fallback-starves",

@@ -29,7 +29,7 @@ export const pool: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/spool.test.ts",
-      "a result leaves only with an answer of its own cluster, and no other sees it",
+      "a result is removed only when its own cluster responds, and is never sent to another cluster",
     ),
   },
   {
@@ -38,7 +38,7 @@ export const pool: readonly Mutation[] = [
     file: "worker-sim/machine/admission-control.ts",
     before: "process.constrainedMemory() || Infinity",
     after: "Infinity",
-    killer: test("test/worker-sim/admission-control.test.ts", "the limit of a cgroup counts"),
+    killer: test("test/worker-sim/admission-control.test.ts", "the cgroup's memory limit is respected"),
   },
   {
     id: "part-of-secret-shown",
@@ -46,7 +46,7 @@ export const pool: readonly Mutation[] = [
     file: "worker-sim/pool/jobs/failure-message.ts",
     before: "Math.min(value.length, PIECE_LENGTH)",
     after: "value.length",
-    killer: test("test/worker-sim/failure-message.test.ts", "a secret that is %s is taken out"),
+    killer: test("test/worker-sim/failure-message.test.ts", "redacts a secret that is %s"),
   },
   {
     id: "slots-exceeded",
@@ -75,7 +75,7 @@ export const pool: readonly Mutation[] = [
     after: "if (this.#finished.size > 1_000 * FINISHED_KEPT && oldest !== undefined)",
     killer: test(
       "test/worker-sim/jobs.test.ts",
-      "the memory of ended leases is bounded and forgets the oldest first",
+      "the history of finished leases is bounded, and drops the oldest first",
     ),
   },
   {
@@ -105,7 +105,7 @@ export const pool: readonly Mutation[] = [
     after: "if (hash) return;",
     killer: test(
       "test/worker-sim/artifacts/cache.test.ts",
-      "a file that changed on its server is refused, with the same length or another",
+      "a file that changed on the server is rejected, whether or not its length changed",
     ),
   },
   {
@@ -138,7 +138,7 @@ export const pool: readonly Mutation[] = [
     after: "(local)",
     killer: test(
       "test/worker-sim/artifacts/hosts.test.ts",
-      "a registered URL cannot reach services on the pool's machine if the coordinator runs elsewhere",
+      "a registered URL can't reach services on the pool's machine if the cluster runs elsewhere",
     ),
   },
   {
@@ -149,7 +149,7 @@ export const pool: readonly Mutation[] = [
     after: "allowsLoopback(urls, undefined)",
     killer: test(
       "test/worker-sim/pool.test.ts",
-      "a pool with a token reads nothing from its own machine, because users elsewhere choose URLs too",
+      "a pool with a token doesn't download from loopback addresses, because remote users can choose the URLs",
     ),
   },
   {
@@ -160,7 +160,7 @@ export const pool: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/commands/command-prover.test.ts",
-      "the time limit, although SIGTERM is ignored and a child has left the process group",
+      "a timeout, even if SIGTERM is ignored and a child has left the process group",
     ),
   },
   {
@@ -182,7 +182,7 @@ export const pool: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/commands/time-limit.test.ts",
-      "the words of a command never make its timeout the machine's fault",
+      "a timeout is never blamed on the machine, whatever the command printed",
     ),
   },
   {

@@ -19,10 +19,10 @@ const FRESH_FACTORS = test(
   PLONK_AGREEMENT,
   "each proof draws eleven fresh factors, and each factor changes its own commitments",
 );
-const DAMAGED_KEY = test(PLONK_CHECKS, "a key with %s is called damaged");
+const DAMAGED_KEY = test(PLONK_CHECKS, "a key with %s is reported as corrupt");
 const BLINDING = test(
   "test/worker-sim/groth16/blinding.unit.test.ts",
-  "a blinded proof does not let anybody test a guess at the unblinded one",
+  "a blinded proof can't be used to confirm a guess of the unblinded one",
 );
 
 export const prover: readonly Mutation[] = [
@@ -48,7 +48,7 @@ export const prover: readonly Mutation[] = [
     file: `${COMMON}/buckets.ts`,
     before: "if (vanished[pair] === 1)",
     after: "if (vanished[pair] === 2)",
-    killer: test(AGREEMENT, "a key whose points are %s"),
+    killer: test(AGREEMENT, "proofs match snarkjs for a key whose points are %s"),
   },
   {
     id: "idle-keys-stay",
@@ -58,7 +58,7 @@ export const prover: readonly Mutation[] = [
     after: "!isProtected(other)) continue;",
     killer: test(
       KEPT_KEYS,
-      "keys stay loaded, and the least recently used goes when a proof needs its memory",
+      "keys stay loaded, and the least recently used one is evicted when a proof needs its memory",
     ),
   },
   {
@@ -67,7 +67,7 @@ export const prover: readonly Mutation[] = [
     file: DISPATCH,
     before: 'for_snarkjs.set(zkey, "failed");\n        keys.forget(zkey);',
     after: "keys.forget(zkey);",
-    killer: test(CHECKS, "after one fault of the built-in prover, snarkjs keeps the key"),
+    killer: test(CHECKS, "after the built-in prover fails once, the key is always proved with snarkjs"),
   },
   {
     id: "snarkjs-beside-the-key",
@@ -75,7 +75,7 @@ export const prover: readonly Mutation[] = [
     file: DISPATCH,
     before: "keys.begin(undefined, signal)",
     after: "keys.begin(zkeyOf(job), signal)",
-    killer: test(CHECKS, "snarkjs does not prove beside a loaded key for which there is no spare memory"),
+    killer: test(CHECKS, "a loaded key is evicted before snarkjs runs if there is no spare memory"),
   },
   {
     id: "constraints-keep-old-witness",
@@ -83,7 +83,7 @@ export const prover: readonly Mutation[] = [
     file: `${GROTH16}/quotient.ts`,
     before: "values.fill(0);",
     after: "",
-    killer: test(HELPERS, "nothing that one witness leaves in a thread's memory enters the next proof"),
+    killer: test(HELPERS, "data that one witness leaves in a thread's memory doesn't affect the next proof"),
   },
   {
     id: "witness-buffer-reused",
@@ -91,7 +91,7 @@ export const prover: readonly Mutation[] = [
     file: `${COMMON}/reading.ts`,
     before: "const words = sharedArray(Uint32Array, size * WORDS);",
     after: "const words = (loadWitness.kept ??= sharedArray(Uint32Array, size * WORDS));",
-    killer: test(HELPERS, "two proofs share no buffer but the key's, and no proof writes into the key"),
+    killer: test(HELPERS, "two proofs share only the key's buffers, and never write to them"),
   },
   {
     id: "terms-not-grouped",
@@ -99,7 +99,7 @@ export const prover: readonly Mutation[] = [
     file: `${GROTH16}/key.ts`,
     before: "groupByChunk(terms, domain);",
     after: "",
-    killer: test(AGREEMENT, "a key whose terms are in no order"),
+    killer: test(AGREEMENT, "proofs match snarkjs for a key with shuffled terms"),
   },
   {
     id: "slices-overlap",
@@ -108,7 +108,7 @@ export const prover: readonly Mutation[] = [
     before: "points: span(slice, slices, points),",
     after:
       "points: { ...span(slice, slices, points), first: Math.max(0, span(slice, slices, points).first - 1) },",
-    killer: test(AGREEMENT, "MSMs that are cut by points for many threads"),
+    killer: test(AGREEMENT, "proofs match snarkjs when MSMs are split by point range across many threads"),
   },
   {
     id: "stage-starts-early",
@@ -132,7 +132,7 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/helpers.ts`,
     before: "abandon(state.work.progress);\n      this.#assign();",
     after: "void state;\n      this.#assign();",
-    killer: test(HELPERS, "a helper that dies fails its proof, which does not wait for the lost part"),
+    killer: test(HELPERS, "if a helper dies, its proof fails instead of waiting for the lost part"),
   },
   {
     id: "cancellation-ends-all-helpers",
@@ -140,7 +140,10 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/helpers.ts`,
     before: "? [] : this.#helpersIn(job)",
     after: "? [] : [...this.#helpers]",
-    killer: test(HELPERS, "a cancelled proof ends its own helpers only, and the others' proofs stay right"),
+    killer: test(
+      HELPERS,
+      "canceling a proof terminates only its own helpers, and other proofs remain correct",
+    ),
   },
   {
     id: "avx2-on-any-node",
@@ -161,7 +164,7 @@ export const prover: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/worker-sim/threads.test.ts",
-      "V8 frees no code of WebAssembly while threads prove, which can crash the whole pool on Node 24",
+      "V8 doesn't garbage-collect WebAssembly code during proofs, which can crash the pool on Node 24",
     ),
   },
   {
@@ -249,7 +252,10 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/key-cache.ts`,
     before: "this.#switches.isCostly(other)",
     after: "false",
-    killer: test(SWITCHES, "points without a file outlast a shortage that evicts any other idle key"),
+    killer: test(
+      SWITCHES,
+      "points that aren't on disk survive memory pressure that would evict an ordinary idle key",
+    ),
   },
   {
     id: "fallback-stops-derivation",
@@ -257,7 +263,10 @@ export const prover: readonly Mutation[] = [
     file: `${BUILT_IN}/key-cache.ts`,
     before: "protect(() => this.#protectedBytes())",
     after: "protect(() => 0)",
-    killer: test(SWITCHES, "a wrong witness neither stops a derivation nor drops points without a file"),
+    killer: test(
+      SWITCHES,
+      "a wrong witness neither stops a derivation nor evicts points that aren't on disk",
+    ),
   },
   {
     id: "derived-file-unchecked",
@@ -273,7 +282,7 @@ export const prover: readonly Mutation[] = [
     file: DISPATCH,
     before: "ask(job, withoutDerivedPoints(key), signal)",
     after: "ask(job, key, signal)",
-    killer: test(SWITCHES, "wrong points cost one more proof by the built-in prover, and are then discarded"),
+    killer: test(SWITCHES, "wrong points cause one retry with the built-in prover, and are then discarded"),
   },
   {
     id: "wrong-witness-discards-points",
@@ -404,7 +413,7 @@ export const prover: readonly Mutation[] = [
     after: 'protocol === "groth16"',
     killer: test(
       PLONK_CHECKS,
-      "an invalid proof of snarkjs is not delivered, and is no fault of the built-in prover",
+      "an invalid proof from snarkjs is neither delivered nor blamed on the built-in prover",
     ),
   },
   {
@@ -415,7 +424,7 @@ export const prover: readonly Mutation[] = [
     after: "false",
     killer: test(
       PLONK_CHECKS,
-      "a wrong witness is the task's fault also without a public signal, where snarkjs would crash",
+      "a wrong witness is blamed on the task even with no public signals, where snarkjs would crash",
     ),
   },
   {

@@ -48,7 +48,7 @@ export const scheduling: readonly Mutation[] = [
     after: "const replaces = job.keeps_slot && this.#finished",
     killer: test(
       "test/simulated-fleet/simulation.test.ts",
-      "an urgent task goes first although the answer with its lease was slow",
+      "an urgent task goes first even if the response with its lease was delayed",
     ),
   },
   {

@@ -59,7 +59,7 @@ export const sp1: readonly Mutation[] = [
     after: "count",
     killer: test(
       "test/worker-sim/circuit-pauses.unit.test.ts",
-      "the pause of a circuit doubles from a minute to an hour, and reports during it do not extend it",
+      "a circuit's pause doubles from a minute up to an hour, and isn't extended by reports during the pause",
     ),
   },
 ];

@@ -10,7 +10,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/commands/strict-response.ts",
     before: "error === null && exit === 0",
     after: "!error && exit === 0",
-    killer: test(STRICT, "fails with any other error or exit"),
+    killer: test(STRICT, "fails with any other value of error or exit"),
   },
   {
     id: "strict-any-object",
@@ -26,7 +26,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/commands/long-running-program.ts",
     before: "is_one_shot = !strict && ",
     after: "is_one_shot = ",
-    killer: test(STRICT, "completes no task by an exit in its first job"),
+    killer: test(STRICT, "fails if it exits during its first job without responding"),
   },
   {
     id: "strict-writer-awaited",
@@ -34,7 +34,7 @@ export const strict: readonly Mutation[] = [
     file: "worker-sim/results/result-completeness.ts",
     before: "if (expected.strict) {",
     after: "if (false) {",
-    killer: test(STRICT, "fails if it leaves a writer, which could be killed halfway"),
+    killer: test(STRICT, "fails if it leaves a writer running, which could be killed halfway"),
   },
   {
     id: "strict-late-change",

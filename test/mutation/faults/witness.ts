@@ -2,7 +2,7 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const COMMAND = "test/worker-sim/commands/witness-command.test.ts";
-const DECIMALS = test(COMMAND, "a witness command gets reduced decimal strings with every digit");
+const DECIMALS = test(COMMAND, "a witness command receives reduced decimal strings at full precision");
 const WRONG = "test/worker-sim/wrong-witness.test.ts";
 
 export const witness: readonly Mutation[] = [
@@ -28,7 +28,7 @@ export const witness: readonly Mutation[] = [
     file: "worker-sim/commands/witness-command.ts",
     before: "assertExpected(job, witness);",
     after: "",
-    killer: test(COMMAND, "a command's witness is refused unless it has the task's public signals"),
+    killer: test(COMMAND, "a command's witness is rejected unless it matches the task's public signals"),
   },
   {
     id: "wrong-witness-blames-machine",
@@ -60,7 +60,7 @@ export const witness: readonly Mutation[] = [
     file: "worker-sim/prover/dispatch/diagnosis.ts",
     before: "!(await passesSelfTest(signal))",
     after: "false",
-    killer: test(WRONG, "a machine that fails its self-test rejects no witness"),
+    killer: test(WRONG, "a machine that fails its self-test doesn't reject witnesses"),
   },
   {
     id: "any-rejection-confirms",
@@ -70,7 +70,7 @@ export const witness: readonly Mutation[] = [
     after: "rejected_here.has(key)",
     killer: test(
       "test/worker-sim/second-opinion.test.ts",
-      "a worker rejects a witness alone only if it fails twice in the same way, and only if no other worker is online",
+      "a worker rejects a witness on its own only after two identical failures, and only if no other worker is online",
     ),
   },
 ];

@@ -1,4 +1,7 @@
-/** Downloads from a real server into a real directory: cut, changed, shared, and limited. */
+/**
+ * Tests the artifact cache with a real server and directory: interrupted downloads, modified files, sharing
+ * between pools, and size limits.
+ */
 
 import { createHash, randomBytes } from "node:crypto";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -45,7 +48,7 @@ function serve(path: string, bytes: number): Artifact & { readonly content: Buff
 
 const stored = () => readdirSync(join(directory, "files"));
 
-test("concurrent requests for a file cause one download, also from two pools", async () => {
+test("concurrent requests for a file share one download, even across pools", async () => {
   const file = serve("/a.zkey", 5 * MB);
   const [one, two] = [await cacheOf(), await cacheOf()];
   const paths = await Promise.all([one.take(file), one.take(file), two.take(file), two.take(file)]);
@@ -54,7 +57,7 @@ test("concurrent requests for a file cause one download, also from two pools", a
   expect(stored()).toEqual([file.sha256]);
 });
 
-test("an interrupted download resumes at the same byte, also in another pool", async () => {
+test("an interrupted download resumes where it left off, even in another pool", async () => {
   const file = serve("/a.zkey", 3 * MB);
   server.cuts.push(MB, MB, 0, 0, 0);
   const one = await cacheOf();
@@ -70,7 +73,7 @@ test("an interrupted download resumes at the same byte, also in another pool", a
   expect(later).toEqual([third, third, third]);
 });
 
-test("a file that changed on its server is refused, with the same length or another", async () => {
+test("a file that changed on the server is rejected, whether or not its length changed", async () => {
   const file = serve("/a.zkey", MB);
   const cache = await cacheOf();
   const changed = Buffer.from(file.content);
@@ -132,7 +135,7 @@ test("a derived file takes only spare space, outlives its pool, and is deleted b
   expect(stored().sort()).toEqual([a, b, c].map(({ sha256 }) => sha256).sort());
 });
 
-test("a derived file that cannot be written leaves nothing behind", async () => {
+test("failing to write a derived file leaves nothing behind", async () => {
   const cache = await cacheOf();
   const file = serve("/a", MB);
   const path = cache.derived.pathFor(await cache.take(file), 1) ?? expect.unreachable();
@@ -144,7 +147,7 @@ test("a derived file that cannot be written leaves nothing behind", async () => 
   expect([stored(), readdirSync(cache.scratch)]).toEqual([[file.sha256], [file.sha256]]);
 });
 
-/** Lets the cache's directory be a disk with this much room for downloads. */
+/** Mocks `statfs`, so that the cache directory appears to be on a disk of the given size. */
 function limitDisk(bytes: number): void {
   const { statfs } = disk;
   vi.spyOn(disk, "statfs").mockImplementation(async () => {
@@ -167,7 +170,7 @@ function limitDisk(bytes: number): void {
   });
 }
 
-test("an input may fill the disk: unused files go first, and none goes for an input that cannot fit", async () => {
+test("unused files are evicted to make space for an input, unless it wouldn't fit anyway", async () => {
   limitDisk(5 * MB);
   const [used, unused] = [serve("/used", MB), serve("/unused", MB)];
   const cache = await cacheOf(2 * MB);
@@ -182,7 +185,7 @@ test("an input may fill the disk: unused files go first, and none goes for an in
   expect(await fetched(serve("/input", 4 * MB))).toEqual([used.sha256]);
 });
 
-test("a prefetched input that lacks room waits for the attempt before it", async () => {
+test("a prefetched input that doesn't fit on disk waits for the previous attempt to finish", async () => {
   limitDisk(3 * MB);
   const cache = await cacheOf();
   const { signal } = new AbortController();
@@ -201,7 +204,7 @@ test("a prefetched input that lacks room waits for the attempt before it", async
   expect(await Promise.all([first, second])).toEqual([["/first"], [2 * MB]]);
 });
 
-test("a refusal of a signed request names S3's code, and does not ask for credentials", async () => {
+test("a rejected signed request reports S3's error code instead of asking for credentials", async () => {
   const hosts = {
     [new URL(server.url).host]: { headers: {}, s3: { access_key_id: "id", secret_access_key: "key" } },
   };
@@ -226,7 +229,7 @@ test("two pools together keep the cache below its size limit", async () => {
   }
 });
 
-test("an input is private, and nothing of it is left after the attempt, also of a download that was cancelled", async () => {
+test("an input file is private and is deleted after the attempt, even if its download was canceled", async () => {
   const file = serve("/input", 2 * MB);
   const cache = await cacheOf();
   const abort = new AbortController();
@@ -249,7 +252,7 @@ test("an input is private, and nothing of it is left after the attempt, also of 
   ).toMatchObject([{ name: ".gitignore" }]);
 });
 
-test("a file that is stored compressed is not taken for a broken connection", async () => {
+test("a file served with gzip encoding isn't mistaken for a broken connection", async () => {
   const file = serve("/a.zkey", MB);
   server.answer = (_, response) => {
     response.writeHead(200, { "content-encoding": "gzip" }).end(gzipSync(Buffer.alloc(MB)));
@@ -265,7 +268,7 @@ test.each([
   [403, /returned 403\. Add the credentials of "127\.0\.0\.1:\d+" to "hosts" in this pool's PROVERS_FILE/],
   [404, /returned 404\. Check the URL/],
   [503, /returned 503\. The pool will retry/],
-])("an answer %i says what to do, and shows no signature", async (status, sentence) => {
+])("the error for HTTP %i suggests a fix and doesn't leak the URL's signature", async (status, sentence) => {
   const file = serve("/a.zkey", 10);
   server.answer = (_, response) => {
     response.writeHead(status).end();
@@ -279,7 +282,7 @@ test.each([
 test.each([
   ["file-lost", "the store has no object KEY", "the cluster's store has lost this file. Restore it"],
   ["store-failed", "the file store failed: no answer for KEY", "the file store failed: no answer for trace."],
-])("a stored input that fails with %s is called by its name in the task", async (code, detail, expected) => {
+])("a %s error refers to a stored input by its name in the task", async (code, detail, expected) => {
   const file_id = "019b5f3a-0000-4000-8000-00000000c41d";
   const problem = { code, detail: detail.replace("KEY", `files/${file_id}/0-ab12`), retryable: false };
   const { files } = createClient({
@@ -300,7 +303,7 @@ test.each([
   await expect(placing).rejects.toThrow(`file trace: ${expected}`);
 });
 
-test("on a volume without hard links, the error names the requirement and blames the machine", async () => {
+test("on a volume without hard links, the error states the requirement and blames the machine", async () => {
   const link = vi.spyOn(disk, "link").mockImplementation(async (existing) => {
     await disk.stat(existing);
     throw Object.assign(new Error("EIO: i/o error"), { code: "EIO" });

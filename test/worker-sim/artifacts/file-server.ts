@@ -1,4 +1,4 @@
-/** A bucket on this machine, whose connections break where a test wants it. */
+/** A local file server that stands in for a bucket, and can drop connections mid-download. */
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
@@ -6,9 +6,9 @@ export interface FileServer {
   readonly url: string;
   readonly requests: { readonly path: string; readonly headers: IncomingHttpHeaders }[];
   readonly files: Map<string, Buffer>;
-  /** How many bytes the next answers bring before the connection breaks. */
+  /** For each upcoming response, the number of bytes to send before dropping the connection. */
   readonly cuts: number[];
-  /** Answers in place of the files. */
+  /** Intercepts requests. Return true if the request was handled, or false to serve the file as usual. */
   answer?: (path: string, response: ServerResponse) => boolean;
   close(): Promise<void>;
 }

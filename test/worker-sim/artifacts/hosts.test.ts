@@ -55,7 +55,7 @@ test.each(["64:ff9b::101:101", "64:ff9b::1.1.1.1", "0064:FF9B:0:0:0:0:ac20:1"])(
   },
 );
 
-test("private addresses are refused, however they are written, unless the operator names the host", () => {
+test("private addresses are rejected in any notation, unless the operator has allowed the host", () => {
   for (const url of ["https://10.0.0.5/a", "https://0xa000005/a", "https://[fd00::1]/a"]) {
     const { host } = new URL(url);
     expect(() => route(url)).toThrow(`add "${host}" to "hosts"`);
@@ -70,7 +70,7 @@ test("http is allowed only for loopback addresses, and a public URL cannot redir
   expect(() => route("https://127.0.0.1:9000/a", {}, "https://files.example/a")).toThrow("private network");
 });
 
-test("a registered URL cannot reach services on the pool's machine if the coordinator runs elsewhere", async () => {
+test("a registered URL can't reach services on the pool's machine if the cluster runs elsewhere", async () => {
   const allowed = { "127.0.0.1:9000": {}, "localhost:9000": {} };
   for (const url of ["http://127.0.0.1:9000/a", "https://[::1]/a"]) {
     expect(() => route(url, {}, url, false)).toThrow("private network");

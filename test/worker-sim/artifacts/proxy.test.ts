@@ -1,4 +1,7 @@
-/** Downloads through a proxy. It and the bucket are on loopback, and it connects to nothing else. */
+/**
+ * Tests downloads through a proxy. The proxy and the bucket both listen on loopback, and the proxy connects
+ * only to the bucket.
+ */
 import { once } from "node:events";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -42,18 +45,18 @@ async function get(env: NodeJS.ProcessEnv, hosts = { [host]: {} }): Promise<stri
   return text((await download(`https://${host}/a`, 0, { rules, signal })).chunks);
 }
 
-test("an allowed host is reached through the proxy by its name, unless NO_PROXY has it", async () => {
+test("an allowed host is reached by name through the proxy, unless it is listed in NO_PROXY", async () => {
   expect(await get({ HTTPS_PROXY })).toBe(`from ${host}`);
   expect(await get({ HTTPS_PROXY, no_proxy: "localhost" })).toBe(`from ${host}`);
   expect(tunnels).toEqual([host]);
 });
 
-test("a name for a private address does not reach the proxy", async () => {
+test("a hostname that resolves to a private address is rejected before contacting the proxy", async () => {
   await expect(get({ HTTPS_PROXY }, {})).rejects.toThrow("private network");
   expect(tunnels).toEqual([]);
 });
 
-test("the proxy gets the address that was checked, and TLS gets the name", async () => {
+test("the tunnel uses the validated IP address, while TLS uses the hostname", async () => {
   const lookup: LookupFunction = (_name, _options, done) => done(null, "127.0.0.1", 4);
   const socket = await tunnelTo(new URL(`https://${host}`), {
     proxy: new URL(HTTPS_PROXY),
@@ -66,7 +69,7 @@ test("the proxy gets the address that was checked, and TLS gets the name", async
   socket.destroy();
 });
 
-test("a refused login and an unknown certificate are the machine's fault", async () => {
+test("a failed proxy login or an untrusted certificate is blamed on the machine", async () => {
   const problem = (words: string) => ({ fault: "machine", message: expect.stringContaining(words) });
   await expect(get({ HTTPS_PROXY: `127.0.0.1:${portOf(proxy)}` })).rejects.toMatchObject(problem("407"));
   setDefaultCACertificates([(await makeCertificate(Date.now())).certificate]);
@@ -82,6 +85,6 @@ test.each([
   ["127.0.0.0/8", "127.0.0.1", true],
   ["127.0.0.0/8", "localhost", false],
   ["::1", "[::1]", true],
-])("NO_PROXY=%s has %s: %s", (NO_PROXY, name, has) => {
+])("NO_PROXY=%s matches %s: %s", (NO_PROXY, name, has) => {
   expect(proxyFor(new URL(`https://${name}`), readProxy({ HTTPS_PROXY, NO_PROXY })) === undefined).toBe(has);
 });

@@ -1,4 +1,6 @@
-/** Commands as foreign as they get: a real prover, and scripts that end in every way that a program can. */
+/**
+ * Tests external prover commands, using a real prover and scripts that fail in every way that a program can.
+ */
 import { createHash, randomBytes, randomUUID } from "node:crypto";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -50,7 +52,7 @@ function proverOf(run: readonly string[], more: Partial<Command> = {}): CommandP
   return prover;
 }
 
-/** `$0` is a mark by which what is left of the script can be found. */
+/** Creates a prover that runs a shell script. `$0` is a unique marker for finding any leftover processes. */
 function script(text: string, more: Partial<Command> = {}) {
   const mark = `troika-test-${randomUUID()}`;
   return { mark, prover: proverOf(["/bin/sh", "-c", text, mark, "{zkey}", "{proof}"], more) };
@@ -61,7 +63,7 @@ const proofDirectories = () => readdirSync(cache.scratch).filter((name) => name.
 const { job, public_inputs } = preimageJob("age-v1");
 
 describe("a registered circuit", () => {
-  test("is proved by snarkjs in the threads of the pool", async () => {
+  test("is proved by snarkjs in the pool's threads", async () => {
     threads.add(registerPreimage(server, "age-v1"));
     const proved = await threads.prove(job);
     expect(proved.public_inputs).toEqual(public_inputs);
@@ -72,7 +74,7 @@ describe("a registered circuit", () => {
     await expect(unknown).rejects.toThrow('has no input "digest"');
   });
 
-  test("is proved by a program with the arguments of rapidsnark", async () => {
+  test("is proved by a program that takes rapidsnark's arguments", async () => {
     const prover = proverOf([process.execPath, SNARKJS, "groth16", "prove", ...FOUR_FILES]);
     const proved = await prover.prove(job);
     expect(proved.public_inputs).toEqual(public_inputs);
@@ -97,7 +99,7 @@ describe("a registered circuit", () => {
 });
 
 describe.runIf(process.platform === "linux")(
-  "a command that does not prove leaves an error and no process",
+  "a failed command reports an error and leaves no processes behind",
   () => {
     const fork = "sleep 600 & setsid sleep 600 &";
     test.each<[string, string, string, string | RegExp, Partial<Command>]>([
@@ -166,7 +168,7 @@ describe.runIf(process.platform === "linux")(
       );
     });
 
-    test("the time limit, although SIGTERM is ignored and a child has left the process group", async () => {
+    test("a timeout, even if SIGTERM is ignored and a child has left the process group", async () => {
       const child = "trap '' TERM; while :; do sleep 1; done";
       const { prover, mark } = script(`setsid sh -c "${child}" "$0" & ${child}`);
       await expect(prover.prove({ ...job, max_runtime_ms: 1_500 })).rejects.toMatchObject({
@@ -175,7 +177,7 @@ describe.runIf(process.platform === "linux")(
       expect(remainingProcesses(mark)).toEqual([]);
     });
 
-    test("a cancelled lease: SIGTERM first, so that the program can clean up", async () => {
+    test("a canceled lease sends SIGTERM first, so that the program can clean up", async () => {
       const sign = join(root, randomUUID());
       const { prover, mark } = script(
         `trap 'echo cleaned > ${sign}; exit 1' TERM; touch ${sign}; while :; do sleep 0.1; done`,
@@ -210,7 +212,7 @@ test("a GPU runs one proof at a time, and the command sees only its own GPU", as
   expect(lines).toHaveLength(16);
 });
 
-describe("the input of a program, given by its URL", () => {
+describe("a program input given as a URL", () => {
   const content = randomBytes(100_000);
   const sha256 = createHash("sha256").update(content).digest("hex");
   const program = { name: "age-v1", source: "registered", vk_hash: "", system: "risc0" } as const;
@@ -222,7 +224,7 @@ describe("the input of a program, given by its URL", () => {
     return prover.prove({ ...job, input });
   };
 
-  test("is a file in the directory of the command", async () => {
+  test("is downloaded to the command's working directory", async () => {
     const output = `{\\"seal\\":\\"$(ls -A)\\",\\"journal\\":\\"$(sha256sum < "$1")\\"}`;
     const proved = await prove(`echo "${output}"`, "/input");
     expect(proved.proof).toEqual({ seal: "input.bin", journal: `${sha256}  -` });
@@ -236,12 +238,12 @@ describe("the input of a program, given by its URL", () => {
     const proving = prove("exit 1", url.replace("PORT", new URL(server.url).port), "0".repeat(64));
     await expect(proving).rejects.toMatchObject({ code, retryable: code === "files-missing" });
     await expect(proving).rejects.toThrow(message);
-    // Other tokens read the message.
+    // Other tokens can read the message, so it must not reveal the URL or hash.
     await expect(proving).rejects.toThrow(/^file input: (?!.*(?:0{64}|\/gone|\/input))/);
     expect(proofDirectories()).toEqual([]);
   });
 });
 
-test("a command that needs a file that the circuit lacks is refused before the pool takes a lease", () => {
+test("a command that needs an artifact missing from the circuit is rejected before the pool takes a lease", () => {
   expect(() => proverOf(["prove", "{elf}"])).toThrow("needs {elf}, but the circuit was registered without");
 });

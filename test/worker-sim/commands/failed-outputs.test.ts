@@ -1,4 +1,4 @@
-/** The files with the output of failed commands are bounded in number and in time. */
+/** Tests the limits on how many output files of failed commands are retained, and for how long. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -9,7 +9,7 @@ import { until } from "./processes.ts";
 const root = mkdtempSync(join(tmpdir(), "troika-outputs-"));
 afterAll(() => rmSync(root, { recursive: true }));
 
-test("the newest hundred files stay for an hour, and their folder goes with the pool", async () => {
+test("the newest 100 files are retained for an hour, and their directory is removed when the pool exits", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout"] });
   onTestFinished(() => void vi.useRealTimers());
   const outputs = openFailedOutputs(false, root);
@@ -23,7 +23,7 @@ test("the newest hundred files stay for an hour, and their folder goes with the 
   expect(readdirSync(root)).toEqual([]);
 });
 
-test("a pool removes the old folder of one that ended with its container", async () => {
+test("a pool removes the stale directory of a pool that died with its container", async () => {
   const left = join(root, "troika-failed-1.1.1.other.abc");
   mkdirSync(left);
   utimesSync(left, 0, 0);
@@ -32,7 +32,7 @@ test("a pool removes the old folder of one that ended with its container", async
   expect(readdirSync(root)).toEqual([]);
 });
 
-test("a folder that cannot be written hides no failure", async () => {
+test("an unwritable directory doesn't mask the command's failure", async () => {
   const outputs = openFailedOutputs(false, join(root, "missing"));
   onTestFinished(outputs.close);
   expect(await outputs.keep("text")).toBeUndefined();

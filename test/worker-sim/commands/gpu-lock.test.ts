@@ -1,11 +1,14 @@
-/** Pools take turns on a GPU. Locks of one process exclude each other as those of several do. */
+/**
+ * Tests that pools take turns on a GPU. One process is enough, because the locks are just as exclusive within
+ * a process as between processes.
+ */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { lockGpu } from "../../../worker-sim/machine/locks.ts";
 
 test.runIf(process.platform === "linux")(
-  "a pool that always has another proof lets a waiting one have the GPU",
+  "a constantly busy pool doesn't starve another pool that is waiting for the GPU",
   async () => {
     const device = randomUUID();
     const busy = new AbortController();

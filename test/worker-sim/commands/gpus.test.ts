@@ -1,4 +1,4 @@
-/** Entries and pools that name the same GPUs. The devices are made up, and only their locks are real. */
+/** Tests provers file entries and pools that share GPUs. The devices are fake, but their locks are real. */
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ function groupsOf(circuits: object, env: NodeJS.ProcessEnv = {}) {
 }
 
 describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
-  test("is yielded by an idle program, which gets it back", async () => {
+  test("is given up by an idle program, and reacquired for its next proof", async () => {
     const run = ["sh", "-c", 'while read -r out; do echo $$ > "$out"; echo {}; done'];
     const entry = { run, job: "{output}", gpus: [gpu()] };
     const [first, second] = [serve(entry), serve(entry)];
@@ -50,12 +50,15 @@ describe.runIf(process.platform === "linux").concurrent("a GPU", () => {
   });
 });
 
-test("one proof on two GPUs and two proofs on them are different workers", () => {
+test("an entry that uses two GPUs together gets a different worker from one that uses them separately", () => {
   expect(groupsOf({ a: { run: ["a"], gpus: [0, 1] }, b: { run: ["b"], gpus: ["0,1"] } })).toHaveLength(2);
 });
 
-test.each([undefined, "", "-1", "NoDevFiles"])("visible GPUs are refused if the variable is %j", (value) => {
-  expect(() => groupsOf({ a: { run: ["a"], gpus: "visible" } }, { CUDA_VISIBLE_DEVICES: value })).toThrow(
-    "CUDA_VISIBLE_DEVICES lists no GPUs",
-  );
-});
+test.each([undefined, "", "-1", "NoDevFiles"])(
+  "gpus: visible is rejected if CUDA_VISIBLE_DEVICES is %j",
+  (value) => {
+    expect(() => groupsOf({ a: { run: ["a"], gpus: "visible" } }, { CUDA_VISIBLE_DEVICES: value })).toThrow(
+      "CUDA_VISIBLE_DEVICES lists no GPUs",
+    );
+  },
+);

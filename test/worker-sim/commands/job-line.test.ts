@@ -1,4 +1,4 @@
-/** What a program finds in `{job}` and `{files}`. */
+/** Tests what the `{job}` and `{files}` placeholders expand to. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -51,20 +51,20 @@ test("{job} is one line of JSON with the id and all paths of a task, with or wit
   }
 });
 
-test("{job} counts as a use of the files of a task whose proof is verified", async () => {
+test("{job} counts as using the task's files, for circuits whose proofs are verified", async () => {
   const run = ["/bin/sh", "-c", `while read -r _; do echo '{"seal":"0x01","journal":"0x"}'; done`];
   const prover = serve({ run, job: "{job}" }, { system: "risc0" });
   const { proof } = await prover.prove({ ...TASK, files: { trace: stored("a trace") } });
   expect(proof).toMatchObject({ seal: "0x01" });
 });
 
-test("a circuit's file that is named job keeps that placeholder", async () => {
+test("an artifact named job takes precedence over the {job} placeholder", async () => {
   const prover = serve({ run: ["cp", "{job}", "{output}"] }, { artifacts: { job: stored("a file") } });
   const { output = "" } = await prover.prove(TASK);
   expect(readFileSync(output, "utf8")).toBe("a file");
 });
 
-test("{files} is an empty folder for a task without files", async () => {
+test("{files} is an empty directory for a task without files", async () => {
   const script = 'ls -A "$0" > "$1" && echo end >> "$1"';
   const { output = "" } = await serve({ run: ["/bin/sh", "-c", script, "{files}", "{output}"] }).prove(TASK);
   expect(readFileSync(output, "utf8")).toBe("end\n");

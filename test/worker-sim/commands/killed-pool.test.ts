@@ -1,4 +1,7 @@
-/** A pool that is killed leaves no input, and no process, whether its guards live on or were killed with it. */
+/**
+ * Checks that a killed pool leaves no inputs or processes behind, whether or not its guard processes are
+ * killed with it.
+ */
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -23,7 +26,10 @@ afterEach(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** A process that runs one command, which ignores SIGTERM and has a child outside its process group. */
+/**
+ * Starts a stand-in for a pool that runs one command. The command ignores SIGTERM, and has a child outside
+ * its process group.
+ */
 async function startPool() {
   const child = "trap '' TERM; while :; do sleep 1; done";
   const run = ["/bin/sh", "-c", `setsid sh -c "${child}" "$0" & ${child}`, mark];
@@ -32,25 +38,25 @@ async function startPool() {
     runCommand({ ...JSON.parse(process.env.OPTIONS), signal: new AbortController().signal }));`;
   const env = { ...process.env, OPTIONS: JSON.stringify(options) };
   const pool = spawn(process.execPath, ["--no-warnings", "-e", script], { env, stdio: "inherit" });
-  // The guard, the script and its child.
+  // Wait for three processes: the guard, the script and its child.
   await until("the command runs", () => remainingProcesses(mark).length >= 3);
   return pool;
 }
 
 describe.runIf(process.platform === "linux")("after kill -9", () => {
-  test("the next pool ends what left its process group, and nothing of a pool that lives", async () => {
+  test("the next pool kills processes that escaped their group, but spares those of a live pool", async () => {
     const pool = await startPool();
     await killOrphansOfDeadPools();
     expect(remainingProcesses(mark).length).toBeGreaterThanOrEqual(3);
     pool.kill("SIGKILL");
     await once(pool, "exit");
-    // A pool of another test can have ended the last one already.
+    // Another test's pool may already have killed the last process.
     await until("the guard has ended the group", () => remainingProcesses(mark).length <= 1);
     await killOrphansOfDeadPools();
     expect(remainingProcesses(mark)).toEqual([]);
   });
 
-  test("the inputs of a pool are removed although no other pool starts, and its spool stays", async () => {
+  test("a pool's inputs are deleted even if no other pool starts, but its spool is retained", async () => {
     const cache = `${directory}/it's a $cache`;
     const script = `import { mkdirSync, writeFileSync } from "node:fs";
       import { openArtifactCache } from ${JSON.stringify(CACHE)};
@@ -69,13 +75,14 @@ describe.runIf(process.platform === "linux")("after kill -9", () => {
     expect(readdirSync(cache)).toContain("spool");
   });
 
-  test("of pool and guards together, the next pool ends everything", async () => {
+  test("of both the pool and its guards, the next pool kills all remaining processes", async () => {
     const pool = await startPool();
     const exited = once(pool, "exit");
     const [guard = Number.NaN] = remainingProcesses("guard.ts").filter((pid) =>
       remainingProcesses(mark).includes(pid),
     );
-    // A frozen pool can't react to its guard's end, and the pools of other tests leave its processes alone.
+    // Freeze the pool, so that it can't react when its guard dies, while other tests' pools still leave its
+    // processes alone.
     pool.kill("SIGSTOP");
     process.kill(guard, "SIGKILL");
     const left = remainingProcesses(mark).filter((pid) => pid !== guard);

@@ -1,4 +1,6 @@
-/** Programs that stay between two proofs: a real prover that loads its keys once, and scripts that fail in between. */
+/**
+ * Tests programs that keep running between proofs, using a real prover and scripts that fail partway through.
+ */
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +16,7 @@ import { preimageJob, registerPreimage, verifying_key } from "../registered.ts";
 import { startSnarkjs } from "../snarkjs.ts";
 import { remainingProcesses } from "./processes.ts";
 
-/** Reads commands as icicle-snark does. */
+/** A prover that reads commands from stdin in icicle-snark's format. */
 const REPL = `
   import { createInterface } from "node:readline";
   import { groth16 } from ${JSON.stringify(import.meta.resolve("snarkjs"))};
@@ -60,12 +62,15 @@ function serve(commands: Readonly<Record<string, Pick<Command, "run"> & Partial<
   prover = createCommandProver({ group, cache, threads, env: process.env });
 }
 
-/** For each line of input, `text` runs with it in `$line`. `$0` is the mark. */
+/**
+ * Builds a command that runs `text` for each input line, which is in `$line`. `$0` is a marker for finding
+ * the process.
+ */
 function script(text: string, mark: string): readonly string[] {
   return ["/bin/sh", "-c", `while read -r line; do ${text}; done`, mark];
 }
 
-/** A program without a verifier, so that a test sees what the script has written. */
+/** Adds a program whose proofs aren't verified here, so that tests see exactly what the script wrote. */
 function add(name: string): void {
   const circuit = { name, source: "registered", vk_hash: "", system: "risc0" } as const;
   prover.add({ ...circuit, signals: [], artifacts: {} });
@@ -78,7 +83,7 @@ async function output(circuit: string, more: object = {}) {
 
 const ANSWER = `echo "{\\"seal\\":\\"$$\\",\\"journal\\":\\"$line\\"}"`;
 
-test("a prover that stays proves with the line that icicle-snark reads", async () => {
+test("a long-running prover works with icicle-snark's command format", async () => {
   const file = join(root, "repl.mjs");
   writeFileSync(file, REPL);
   const job = "prove --witness {witness} --zkey {zkey} --proof {proof} --public {public}";
@@ -90,7 +95,7 @@ test("a prover that stays proves with the line that icicle-snark reads", async (
     const proved = await prover.prove(lease);
     expect(proved.public_inputs).toEqual(public_inputs);
     expect(await groth16.verify(verifying_key, proved.public_inputs, proved.proof)).toBe(true);
-    // The guard and the program.
+    // Expect two processes: the guard and the program.
     const found = remainingProcesses(file);
     expect(found).toHaveLength(2);
     if (proof > 0) expect(found).toEqual(processes);
@@ -101,7 +106,7 @@ test("a prover that stays proves with the line that icicle-snark reads", async (
 });
 
 test.runIf(process.platform === "linux")(
-  "a program that fails, ends, or takes too long costs one attempt, and the next proof has one that runs",
+  "a program that fails, exits or times out costs one attempt, and the next proof still works",
   async () => {
     const mark = `troika-test-${randomUUID()}`;
     const text = `
@@ -121,7 +126,7 @@ test.runIf(process.platform === "linux")(
     await failure("refuse").toMatchObject({ code: "invalid-input", message: "no such leaf" });
     expect((await output("age-v1")).seal).toBe(first.seal);
     await failure("nonsense").toMatchObject({ code: "no-proof" });
-    // The real answer may be yet to come.
+    // The program must be restarted, because its real response could still arrive after the garbage.
     expect((await output("age-v1")).seal).not.toBe(first.seal);
     await failure("end").toMatchObject({ code: "exit-3", message: "out of luck" });
     const second = await output("age-v1");
@@ -137,7 +142,7 @@ test.runIf(process.platform === "linux")(
 );
 
 test.runIf(process.platform === "linux")(
-  "programs for the same GPU are never there at the same time",
+  "long-running programs that share a GPU never run at the same time",
   async () => {
     const gpus = [`GPU-${randomUUID()}`];
     const marks = [`troika-test-${randomUUID()}`, `troika-test-${randomUUID()}`] as const;

@@ -6,7 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** On a busy machine, the first proof of a thread can take half a minute. */
 const TIMEOUT_MS = 45_000;
 
-/** Zombies have no command line. */
+/**
+ * Returns the PIDs of other processes whose command line contains `mark`. Zombies have no command line, so
+ * they aren't included.
+ */
 export function remainingProcesses(mark: string): readonly number[] {
   if (process.platform !== "linux") {
     const lines = execFileSync("ps", ["-A", "-ww", "-o", "pid=,args="], { encoding: "latin1" }).split("\n");

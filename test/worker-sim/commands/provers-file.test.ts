@@ -1,4 +1,4 @@
-/** What an operator may write into PROVERS_FILE, and that a mistake is one sentence. */
+/** Tests which PROVERS_FILE contents are accepted, and that each mistake produces a short, readable error. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ function read(content: unknown) {
   return readProversFile(path);
 }
 
-test("paths are those beside the file, and circuits with the same GPUs share them", () => {
+test("paths are relative to the provers file, and circuits with the same GPUs are grouped", () => {
   const { groups, hosts } = read({
     circuits: {
       a: { run: ["rapidsnark", "{zkey}"] },
@@ -60,11 +60,11 @@ test.each([
     { circuits: { a: { run: ["x"], gpus: [0] }, b: { run: ["x"], gpus: [0, 1] } } },
     'GPU 0 is in two different lists. Circuits that share a GPU need the same "gpus"',
   ],
-])("%j is refused", (content, sentence) => {
+])("rejects %j", (content, sentence) => {
   expect(() => read(content)).toThrow(sentence);
   expect(() => read(content)).toThrow(`PROVERS_FILE is "${path}", but `);
 });
 
-test("a file that is not there is refused", () => {
+test("rejects a missing file", () => {
   expect(() => readProversFile("/nowhere.json")).toThrow("doesn't exist");
 });

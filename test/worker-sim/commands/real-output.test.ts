@@ -1,4 +1,4 @@
-/** Scripts that print what real provers print when they fail, and what the pool makes of it. */
+/** Tests how the pool interprets failures, using scripts that reproduce the output of real provers. */
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -66,7 +66,7 @@ const GOROUTINES = `\n${lines(60, (nth) => `goroutine ${nth} [select]:\nmain.(*p
 const BACKTRACE = `tack backtrace:\n${lines(80, (nth) => `  ${nth}: host::step_${nth}\n             at ./src/step.rs:1:1`)}`;
 const NODE_TRACE = `----- Native stack trace -----\n\n${lines(60, (nth) => `${String(nth).padStart(2)}: 0xb7a940 v8::internal::Step${nth}() [node]`)}`;
 
-describe("the reason of a failure", () => {
+describe("the reason for a failure", () => {
   test.each([
     ["Go without memory", "machine", "", "fatal error: runtime: out of memory", `\n${GOROUTINES}`],
     ["a Go panic", "task", LOG, "panic: index out of range [7]", `\n${GOROUTINES}`],
@@ -112,7 +112,7 @@ describe("the reason of a failure", () => {
       "Guest panicked: Out of memory!",
       "",
     ],
-  ])("is kept for %s, a fault of the %s", async (_, fault, before, reason, after) => {
+  ])("is preserved for %s, and blamed on the %s", async (_, fault, before, reason, after) => {
     const stderr = written(before + reason + after);
     const error = await serve({ run: ["sh", "-c", 'cat "$0" >&2; exit 2', stderr] }).failure();
     expect(failureMessage(error.message, {})).toContain(reason);
@@ -120,7 +120,7 @@ describe("the reason of a failure", () => {
     expect(error.fault).toBe(fault);
   });
 
-  test("is kept when a job's program dies, and has no value of the input", async () => {
+  test("is preserved when a long-running program dies, with input values redacted", async () => {
     const stderr = written(`panic: 123456789012 is no leaf\n${GOROUTINES.repeat(20)}`);
     const { failure } = serve({ run: ["sh", "-c", 'read _; cat "$0" >&2; exit 2', stderr], job: "go" });
     expect(failureMessage((await failure()).message, { key: 123456789012 })).toBe(
@@ -132,7 +132,7 @@ describe("the reason of a failure", () => {
 describe("the output of a failed command", () => {
   const sealed = { recipient: "", envelope: "" };
 
-  test("is kept with the beginning and the end of both streams", async () => {
+  test("is saved with the beginning and end of both streams", async () => {
     const print = (name: string) => `echo ${name} begins; yes | head -c 900000; echo ${name} ends`;
     const { failure, kept } = serve({ run: ["sh", "-c", `${print("out")}; (${print("err")}) >&2; exit 1`] });
     const error = await failure();
@@ -148,7 +148,7 @@ describe("the output of a failed command", () => {
   });
 
   test.each([false, true])(
-    "is kept after a sealed task only with LOG_SEALED_ERRORS: %s",
+    "is saved after a sealed task only if LOG_SEALED_ERRORS is set (%s)",
     async (keeps_sealed) => {
       const run = ["sh", "-c", `while read _; do echo '{"error":"secret"}'; done`];
       const { failure, kept } = serve({ run, job: "go" }, { keeps_sealed });
@@ -159,8 +159,11 @@ describe("the output of a failed command", () => {
   );
 });
 
-describe("a job's program", () => {
-  /** Prints the task's id, which is the line under test. It finishes its result and answers only if the input says so. */
+describe("a long-running program", () => {
+  /**
+   * Writes half a result, then prints the task ID, which tests use to pass in the line under test. If the
+   * input contains "logs", it then finishes the result and responds with success.
+   */
   const SCRIPT = `while read -r output input line; do
     printf half > "$output"; printf '%s\\n' "$line"
     if grep -q logs "$input"; then sleep 0.1; printf whole > "$output"; echo '{}'; fi
@@ -177,14 +180,14 @@ describe("a job's program", () => {
     ['{"ok":false}', "exit-1", '"ok": false'],
     ['{"success":false,"msg":"no leaf"}', "exit-1", "no leaf"],
     ["{'error': 'printed by Python'}", "exit-1", "printed by Python"],
-  ])("fails with the answer %s", async (task_id, code, message) => {
+  ])("fails if it responds with %s", async (task_id, code, message) => {
     expect(await program().failure({ task_id })).toMatchObject({
       code,
       message: expect.stringContaining(message),
     });
   });
 
-  test("succeeds with an empty error, and is warned once of an answer that is not documented", async () => {
+  test("succeeds with an empty error, and triggers one warning for undocumented responses", async () => {
     const { prove, logged } = program();
     for (const task_id of ["{}", '{"error":"","exit":0}', '{"error":null}', '{"ok":true,"msg":"done"}'])
       await prove({ task_id });
@@ -193,7 +196,7 @@ describe("a job's program", () => {
     expect(logged).toEqual([expect.stringContaining("recognized response")]);
   });
 
-  test("may log JSON while it writes", async () => {
+  test("may log JSON while writing its result", async () => {
     const { prove } = program();
     for (const task_id of ['{"lvl":"info"}', '{"severity":"INFO","error":null}', '{"msg":"writing"}']) {
       const { output = "" } = await prove({ task_id, input: { logs: true } });
@@ -201,21 +204,21 @@ describe("a job's program", () => {
     }
   });
 
-  test("does not answer the next task with what follows a logged error", async () => {
+  test("doesn't complete the next task with output left over after a logged error", async () => {
     const { prove, failure } = program();
     await failure({ task_id: '{"lvl":"warn","error":"slow"}', input: { logs: true } });
     const { output = "" } = await prove({ task_id: '{"lvl":"info"}', input: { logs: true } });
     expect(readFileSync(output, "utf8")).toBe("whole");
   });
 
-  test("that never loads is ended after its allowance", async () => {
+  test("times out if it never finishes loading", async () => {
     const { failure } = serve({ run: ["sleep", "600"], job: "go", load_s: 0.1 });
     expect(await failure({ max_runtime_ms: 100 })).toMatchObject({ code: "timed-out" });
   });
 });
 
 test.runIf(process.platform === "linux")(
-  "peak memory is that of all processes, and of each job",
+  "peak memory is summed over all processes, and measured separately for each job",
   async () => {
     const hold = written(
       "b = Buffer.alloc(1e8, 1); console.log(); process.stdin.resume(); setTimeout(() => {}, 6e5)",
@@ -230,7 +233,8 @@ test.runIf(process.platform === "linux")(
     }
     const spy = vi.spyOn(MemoryMeter.prototype, "sample").mockImplementation(watched);
     onTestFinished(() => spy.mockRestore());
-    // Both hold their memory until the pool has taken a whole sample. One has left the process group.
+    // Two processes hold their memory until the pool has taken a complete sample. One of them is outside the
+    // process group.
     const pause = `touch "${held}"; until [ -e "${seen}" ]; do sleep 0.05; done`;
     const both = `mkfifo p; "$0" "$1" > p & a=$!; setsid "$0" "$1" > p & head -n 2 p; ${pause}; kill $a $!; wait`;
     const script = `while read -r size output; do [ $size = small ] || { ${both}; }; sleep 0.1; echo r > "$output"; echo {}; done`;
@@ -241,7 +245,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-test("a result that was finished while the pool was frozen is kept, although the time limit has passed since", async () => {
+test("a result finished while the pool was frozen is accepted, even if the time limit has since passed", async () => {
   const [began, goes_on, done] = ["began", "goes-on", "done"].map((name) => join(root, name)) as [
     string,
     string,
@@ -267,7 +271,7 @@ test("a result that was finished while the pool was frozen is kept, although the
   expect(readFileSync((await proved).output ?? "", "utf8")).toBe("whole");
 });
 
-test("a script beside the provers file needs {folder}, and no task is taken without it", async () => {
+test("the pool takes no tasks if a script next to the provers file is referenced without {folder}", async () => {
   written("", "prove.sh");
   const { prover, logged } = serve({ run: ["sh", "prove.sh"], strict: true });
   expect(logged).toEqual([expect.stringContaining('"{folder}/prove.sh"')]);

@@ -1,4 +1,7 @@
-/** Provers that are not done when they seem to be. A result is either whole, or the attempt fails. */
+/**
+ * Tests provers that appear to be done before they are. The pool must either deliver the complete result or
+ * fail the attempt.
+ */
 import { randomUUID } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +16,10 @@ const NOT_STRICT = expect.stringContaining('neither "strict" nor "check"');
 
 const command = (script: string, more = {}, mark = "bash") =>
   serve({ run: ["bash", "-c", script, mark, "{output}"], ...more });
-/** The script runs for each job, with `$out` and `$id`. */
+/**
+ * Creates a long-running program that runs the script for each job, with the output path in `$out` and the
+ * task ID in `$id`.
+ */
 const program = (script: string, more = {}) =>
   serve({
     run: ["bash", "-c", `while read -r out id; do ${script}; done`],
@@ -32,17 +38,17 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
     ["has not opened the file yet", 'sleep 1; cat > "$1"'],
     ["has left the process group", `setsid sh -c 'head -c 1; sleep 1; cat' > "$1"`],
     ["has an empty environment", `exec env -i sh -c 'head -c 1; sleep 1; cat' > "$1"`],
-  ])("has its whole result taken if the writer %s", async (_, writer) => {
+  ])("delivers its complete result if a background writer %s", async (_, writer) => {
     const script = `{ printf w; sleep 0.1; printf hole; } > >(${writer})`;
     expect(await resultOf(command(script))).toBe("whole");
   });
 
-  test("has a compressed result taken whole", async () => {
+  test("delivers its complete result when it is compressed in the background", async () => {
     const { output = "" } = await command('seq 300000 > >(gzip -9 > "$1")').prove(TASK);
     expect(gunzipSync(readFileSync(output)).toString()).toMatch(/^1\n.*\n300000\n$/s);
   });
 
-  test("has a folder taken only when its last file is closed", async () => {
+  test("delivers a directory only after its last file is closed", async () => {
     const script = 'mkdir -p "$1/a"; exec 3> "$1/a/b"; printf w >&3; { sleep 1; printf hole >&3; } &';
     const { output = "" } = await command(script).prove(TASK);
     expect(readFileSync(join(output, "a/b"), "utf8")).toBe("whole");
@@ -64,18 +70,18 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
     },
   );
 
-  test("fails if a writer remains after grace_s", async () => {
+  test("fails if a process is still writing after grace_s", async () => {
     const script = 'exec 3> "$1"; printf half >&3; sleep 600 &';
     await expect(resultOf(command(script, { grace_s: 0.3 }))).rejects.toThrow("still writing");
   });
 
-  test("fails if a process changes the result when it is ended", async () => {
+  test("fails if a process modifies the result while being terminated", async () => {
     const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch ready; sleep 600 & wait`;
     const script = `printf half > "$1"; (${daemon}) & until [ -e ready ]; do sleep 0.02; done`;
     await expect(resultOf(command(script))).rejects.toThrow("still writing");
   });
 
-  test("only because its guard was told to stop has not proved", async () => {
+  test("fails if it exited only because its guard was signaled", async () => {
     const script = `trap 'exit 0' TERM; printf half > "$1"; kill $PPID; sleep 600 & wait`;
     await expect(resultOf(command(script))).rejects.toMatchObject({
       code: "killed-SIGTERM",
@@ -84,8 +90,8 @@ describe.runIf(process.platform === "linux").concurrent("a command that exits wi
   });
 });
 
-describe.runIf(process.platform === "linux").concurrent("a job's program", () => {
-  test("fails with the answers of other languages", async () => {
+describe.runIf(process.platform === "linux").concurrent("a long-running program", () => {
+  test("fails on error responses in the styles of various languages", async () => {
     const prover = program(`printf half > "$out"; printf '%s\\n' "$id"`);
     for (const [answer, code, message] of [
       ['{"Error":"no leaf","Exit":1}', "exit-1", "no leaf"],
@@ -110,7 +116,7 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     }
   });
 
-  test("succeeds with their empty errors, and may log errors that it survives", async () => {
+  test("succeeds with empty error fields in those styles, and may log non-fatal errors", async () => {
     const log = `echo '{"level":"warn","err":"slow","status":"failed"}'`;
     const prover = program(`${log}; printf whole > "$out"; printf '%s\\n' "$id"`);
     for (const answer of [
@@ -124,7 +130,7 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       expect(await resultOf(prover, answer)).toBe("whole");
   });
 
-  test("has its real answer awaited after an unknown line", async () => {
+  test("can still send its real response after an unrecognized line", async () => {
     const prover = program(
       `{ printf w; echo '{"step":1}' >&2; sleep 1; printf hole; } 2>&1 > "$out"; echo "$id"`,
     );
@@ -132,7 +138,7 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     expect(await resultOf(prover, "{}")).toBe("whole");
   });
 
-  test("is ended if an unknown line has no evidence, so that its answer completes no other job", async () => {
+  test("is stopped if its result stays open after an unrecognized line, so a late response can't complete another job", async () => {
     const slow = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 600`;
     const prover = program(`if [ $id = slow ]; then ${slow}; fi; printf whole > "$out"; echo {}`, {
       grace_s: 0.3,
@@ -141,13 +147,13 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     expect(await resultOf(prover, "next")).toBe("whole");
   });
 
-  test("does not complete a job with the late answer to the one before", async () => {
+  test("doesn't complete a job with a late response to the previous one", async () => {
     const late = `printf whole > "$out"; echo '{"step":1}'; read -r out id; echo {}`;
     const prover = program(`${late}; sleep 1; printf whole > "$out"; echo {}`);
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
-  test("fails if it crashes after an unknown line", async () => {
+  test("fails if it crashes after an unrecognized line", async () => {
     const prover = program(`exec 3> "$out"; printf half >&3; echo '{"step":1}'; sleep 0.2; kill -KILL $$`);
     await expect(resultOf(prover)).rejects.toMatchObject({ code: "killed-SIGKILL" });
   });
@@ -155,7 +161,7 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("has its writer awaited after the answer %s", async (answer, more) => {
+  ])("may finish writing in the background after responding with %s", async (answer, more) => {
     const prover = program(
       `exec 3> "$out"; printf w >&3; { sleep 1; printf hole >&3; } & exec 3>&-; echo $id`,
       more,
@@ -163,12 +169,12 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     expect(await resultOf(prover, answer)).toBe("whole");
   });
 
-  test("has a writer awaited that its child has left behind, even if the result is not open yet", async () => {
+  test("may write its result from an orphaned process that hasn't opened the file yet", async () => {
     const prover = program(`({ sleep 1; printf whole > "$out"; } &); echo {}`);
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
   });
 
-  test("that never closes its result is asked to end, and has then written all of it", async () => {
+  test("is asked to exit if it never closes its result, which flushes the rest", async () => {
     const script = `trap 'printf hole >&3' EXIT; exec 3> "$out"; printf w >&3; echo {}`;
     const prover = program(script, { grace_s: 1 });
     expect([await resultOf(prover), await resultOf(prover)]).toEqual(["whole", "whole"]);
@@ -182,12 +188,12 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
       "in its third job",
       `if ((++n == 3)); then printf half > "$out"; exit; fi; printf $id >> "$out"; echo {}`,
     ],
-  ])("may end with 0 %s, at no cost to a task", async (_, script) => {
+  ])("may exit with 0 %s without failing a task", async (_, script) => {
     const prover = program(script);
     for (const task_id of ["a", "b", "c", "d"]) expect(await resultOf(prover, task_id)).toBe(task_id);
   });
 
-  test("gets a job only once more after such an end", async () => {
+  test("is retried only once if it exits with 0 without responding", async () => {
     const starts = join(root, randomUUID());
     const prover = program(
       `if [ $id = bad ]; then echo >> ${starts}; exit; fi; printf $id > "$out"; echo {}`,
@@ -205,11 +211,11 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     await expect(resultOf(program(`printf half > "$out"; ${answer}`))).rejects.toMatchObject(failure);
   });
 
-  test("may answer after a log line with a lone brace", async () => {
+  test("may respond after logging a line with a lone brace", async () => {
     expect(await resultOf(program(`echo {; printf whole > "$out"; echo {}`))).toBe("whole");
   });
 
-  test("that prints a line of megabytes fails in the ordinary way, and is started anew", async () => {
+  test("fails normally and is restarted if it prints a multi-megabyte line", async () => {
     const long = `printf '{"error":"'; head -c 5000000 /dev/zero | tr '\\0' x; echo '"}'`;
     const prover = program(`printf whole > "$out"; if [ $id = long ]; then ${long}; else echo {}; fi`);
     const failure = { code: "exit-1", fault: "task", message: expect.stringContaining("a line of more") };
@@ -217,13 +223,13 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     expect(await resultOf(prover)).toBe("whole");
   });
 
-  test("that never answers may exit after each result, with a warning", async () => {
+  test("may exit after each result instead of responding, which logs a warning", async () => {
     const prover = program(`printf $id > "$out"; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
     expect(prover.logged).toEqual([NOT_STRICT, expect.stringContaining("without responding")]);
   });
 
-  test("that never answers may also log lines of JSON", async () => {
+  test("may log JSON lines even if it exits instead of responding", async () => {
     const prover = program(`exec 3> "$out"; echo '{"step":1}'; sleep 0.2; printf $id >&3; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
   });
@@ -238,12 +244,12 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     const cut = `exec 3> "$out"; ${log} printf half >&3; exit`;
     const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
     await resultOf(prover);
-    // The first job is repeated by a new program, and the second is the first of yet another one.
+    // The first job is retried in a restarted program, and the second goes to yet another fresh one.
     for (let job = 0; job < 2; job++)
       await expect(resultOf(prover, "cut")).rejects.toMatchObject({ code: "no-proof" });
   });
 
-  test("completes no task by an exit after a log line, even if its half result no longer changes", async () => {
+  test("doesn't complete a task by exiting after a log line, even if its partial result has stopped changing", async () => {
     const cut = `exec 3> "$out"; printf half >&3; echo '{"step":1}'; exit`;
     const prover = program(`if [ $id = cut ]; then ${cut}; fi; printf whole > "$out"; echo {}`);
     await resultOf(prover);
@@ -265,15 +271,18 @@ describe.runIf(process.platform === "linux").concurrent("a job's program", () =>
     ["the code in a traceback", "task", `${TRACEBACK}    unless_out_of_memory()\nError: a\n`, "a"],
     ["words beside a guest's panic", "task", NO_MEMORY, "Guest panicked: no leaf"],
     ["words after a long log", "machine", "step\n".repeat(100_000) + NO_MEMORY, "it failed"],
-  ])("that answers with an error is judged by %s: the %s's fault", async (_, fault, stderr, error) => {
-    const file = join(root, randomUUID());
-    writeFileSync(file, stderr);
-    const prover = program(`cat ${file} >&2; printf '%s\\n' "$id"`);
-    const answer = JSON.stringify({ error, exit: 1 });
-    await expect(resultOf(prover, answer)).rejects.toMatchObject({ fault, message: error });
-  });
+  ])(
+    "has its error response classified using stderr (%s): the %s is blamed",
+    async (_, fault, stderr, error) => {
+      const file = join(root, randomUUID());
+      writeFileSync(file, stderr);
+      const prover = program(`cat ${file} >&2; printf '%s\\n' "$id"`);
+      const answer = JSON.stringify({ error, exit: 1 });
+      await expect(resultOf(prover, answer)).rejects.toMatchObject({ fault, message: error });
+    },
+  );
 
-  test("leaves no process when it ends between two jobs", async () => {
+  test("leaves no processes behind when it exits between jobs", async () => {
     const mark = `troika-test-${randomUUID()}`;
     await resultOf(program(`(exec -a ${mark} sleep 600) & printf whole > "$out"; echo {}; exit`));
     await until("its daemon has ended", () => remainingProcesses(mark).length === 0);

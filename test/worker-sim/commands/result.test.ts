@@ -1,4 +1,4 @@
-/** Logs and padding around a result lose no proof. */
+/** Checks that a proof is still found when it is surrounded by logs or padding. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -38,11 +38,11 @@ test.each([
     `begin\n${JSON.stringify(JSON.parse(line), null, 1)}\nend`.replaceAll("\n", "\r\n"),
   ],
   ["colours and padding", `\x1b[32mDBG\x1b[0m${line}\0\0`],
-])("stdout with %s has a valid proof", async (_, stdout) => {
+])("extracts a valid proof from stdout with %s", async (_, stdout) => {
   expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
 });
 
-test("the files of rapidsnark are read: padded with NUL, and with null for no signals", async () => {
+test("reads rapidsnark's files, which are NUL-padded and use null for no signals", async () => {
   const paths = { proof: caseFile("nul-padded-proof.json"), public: caseFile("nul-padded-public.json") };
   expect(isValid(await readResult("groth16", paths, ""))).toBe(true);
   const empty = join(directory, "public.json");
@@ -51,13 +51,16 @@ test("the files of rapidsnark are read: padded with NUL, and with null for no si
 });
 
 const LONG_LOG = "yes working | head -c 20000000";
-test.each([`${LONG_LOG}; echo "$0"`, `echo "$0"; ${LONG_LOG}`])("%s has a valid proof", async (script) => {
-  const { stdout } = await runCommand(shell(script));
-  expect(stdout.length).toBeLessThan(13_000_000);
-  expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
-});
+test.each([`${LONG_LOG}; echo "$0"`, `echo "$0"; ${LONG_LOG}`])(
+  "extracts a valid proof from the output of %s",
+  async (script) => {
+    const { stdout } = await runCommand(shell(script));
+    expect(stdout.length).toBeLessThan(13_000_000);
+    expect(isValid(await readResult("groth16", none, stdout))).toBe(true);
+  },
+);
 
-test("a log line in JSON is not the answer of a resident program", async () => {
+test("a JSON log line isn't mistaken for a long-running program's response", async () => {
   const options = shell(`while read job; do echo '{"level":"warn","error":"slow"}'; echo "$0"; done`);
   const program = startLongRunning(options, undefined);
   const { stdout } = await program

@@ -1,4 +1,4 @@
-/** Provers for one circuit whose command is a script, with a cache of their own. */
+/** Creates test provers that run a script for a single circuit, backed by a temporary cache. */
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,10 @@ import type { RegisteredCircuit } from "../../../worker-sim/prover/downloads/reg
 
 export const TASK = { circuit: "block", task_id: "task-1", input: { n: 1 } } as const;
 
-/** Call it once in a file. The circuit is external, unless `circuit` names a system. */
+/**
+ * Sets up a cache, and returns `serve` for creating provers that use it. Call it once per test file. The
+ * circuit is external unless the `circuit` argument of `serve` specifies a proof system.
+ */
 export function scriptedProvers({ behind_link = false } = {}) {
   const root = mkdtempSync(join(tmpdir(), "troika-scripted-"));
   const provers: CommandProver[] = [];

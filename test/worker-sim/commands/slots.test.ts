@@ -1,4 +1,4 @@
-/** When the slot of a GPU rests, and when it gets another try, and when it goes to another pool. */
+/** Tests GPU slots: when they enter and leave a cooldown, and when they are yielded to another pool. */
 import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ afterEach(() => void vi.useRealTimers());
 
 const fail = () => slots.with({ circuit: "c", signal }, async (slot: Slot) => slots.failed(slot));
 
-test("a GPU that fails beside a long proof rests ever longer, until it proves again", async () => {
+test("a GPU that fails while another runs a long proof gets growing cooldowns, until it succeeds again", async () => {
   const long = Promise.withResolvers<void>();
   const proving = slots.with({ circuit: "c", signal }, () => long.promise);
   expect([await fail(), await fail(), await fail()]).toEqual([false, false, true]);
@@ -33,7 +33,7 @@ test("a GPU that fails beside a long proof rests ever longer, until it proves ag
   await proving;
 });
 
-test("no GPU rests if all of them fail", async () => {
+test("no GPU enters a cooldown if all of them fail", async () => {
   for (let task = 0; task < 10; task++) expect(await fail()).toBe(false);
 });
 
@@ -46,7 +46,7 @@ test.runIf(process.platform === "linux").each([
     vi.useRealTimers();
     const over = new AbortController();
     let now = 0;
-    // The clock gains a second whenever the slot hears that its GPU is wanted.
+    // The mock clock advances a second on each read, which happens whenever another pool requests the GPU.
     const clock = vi.spyOn(performance, "now").mockImplementation(() => (now += 1_000));
     onTestFinished(() => clock.mockRestore());
     const program = { runs: true, answers_jobs: true, prove: vi.fn(), end: vi.fn() };

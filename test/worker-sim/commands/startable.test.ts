@@ -1,4 +1,4 @@
-/** Programs that cannot be started, as people really leave them. */
+/** Tests the detection of common mistakes that prevent a program from starting. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,15 +14,12 @@ test.each([
   ["#!/bin/sh\n", 0o644, "EACCES"],
   ["#!/bin/sh\r\n", 0o755, "it has Windows (CRLF) line endings"],
   ["#!/nowhere/python\n", 0o755, "its interpreter /nowhere/python is missing"],
-])(
-  "the obstacle to the script %j with mode %i is found by its path and by its name",
-  async (text, mode, obstacle) => {
-    const name = crypto.randomUUID();
-    writeFileSync(join(directory, name), text, { mode });
-    expect(await obstacleTo(join(directory, name), undefined)).toBe(obstacle);
-    expect(await obstacleTo(name, `/nowhere:${directory}`)).toBe(obstacle);
-  },
-);
+])("diagnoses the script %j with mode %i, both by path and through PATH", async (text, mode, obstacle) => {
+  const name = crypto.randomUUID();
+  writeFileSync(join(directory, name), text, { mode });
+  expect(await obstacleTo(join(directory, name), undefined)).toBe(obstacle);
+  expect(await obstacleTo(name, `/nowhere:${directory}`)).toBe(obstacle);
+});
 
 test("a missing program and a directory cannot be started", async () => {
   expect([await obstacleTo("missing", directory), await obstacleTo(directory, "")]).toEqual([

@@ -1,4 +1,7 @@
-/** Provers are stopped at random moments while they write, in each way in which a result is taken. `SEED` chooses other moments. */
+/**
+ * Stops provers at random points while they are writing, for every way of returning a result. Set `SEED` to
+ * try different points.
+ */
 import { execFileSync, spawnSync } from "node:child_process";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,8 +20,9 @@ const WHOLE = `0x${"ab".repeat(PIECES)}`;
 const { serve } = scriptedProvers();
 
 /**
- * `$id` is a piece and a stop. The function writes the pieces, and runs the stop after that one. A stop can freeze the writer, signal
- * the whole program, or signal its guard too, as a service manager does.
+ * Shell functions shared by the scripts. `$id` has the form N-STOP: `pieces` writes the result in pieces, and
+ * performs STOP after piece N. That either freezes the writer, signals the guard, or signals both the program
+ * and its guard, as a service manager would.
  */
 const PRELUDE = `
   pieces() {
@@ -56,38 +60,40 @@ function contentOf({ output, proof }: Proved): unknown {
   return readFileSync(statSync(output).isDirectory() ? join(output, "last") : output, "utf8");
 }
 
-describe.runIf(process.platform === "linux").concurrent(`with seed ${SEED}, no cut result is taken`, () => {
-  test.each(Object.entries(WAYS).map(([name, way], nth) => ({ name, nth, ...way })))(
-    "from $name",
-    async ({ nth, script, job, done, system = "external" }) => {
-      const random = new Random(SEED * 100 + nth);
-      const out = system === "external" ? "{output}" : "{proof}";
-      const entry = job
-        ? {
-            run: ["bash", "-c", `${PRELUDE}; while read -r id out; do ${script}; done`],
-            job: `{task_id} ${out}`,
-            ...(done && { done }),
-          }
-        : { run: ["bash", "-c", `${PRELUDE}; id=$TROIKA_TASK_ID; out=$0; proof=$0; ${script}\n`, out] };
-      const prover = serve({ ...entry, grace_s: 1, ...(job && { load_s: 1 }) }, { system });
-      for (const stop of STOPS) {
-        const task_id = `${random.pick([1, 2, 3, 4, 5])}-${stop}`;
-        const ended = await prover
-          .prove({ ...TASK, task_id, max_runtime_ms: 4_000 })
-          .then(contentOf, (error) => error);
-        expect(ended, task_id).toBeInstanceOf(ProverError);
-      }
-      const patient = serve(entry, { system });
-      expect(contentOf(await patient.prove({ ...TASK, task_id: "0-none" }))).toBe(WHOLE);
-    },
-    120_000,
-  );
-});
+describe
+  .runIf(process.platform === "linux")
+  .concurrent(`a truncated result is never accepted (seed ${SEED})`, () => {
+    test.each(Object.entries(WAYS).map(([name, way], nth) => ({ name, nth, ...way })))(
+      "from $name",
+      async ({ nth, script, job, done, system = "external" }) => {
+        const random = new Random(SEED * 100 + nth);
+        const out = system === "external" ? "{output}" : "{proof}";
+        const entry = job
+          ? {
+              run: ["bash", "-c", `${PRELUDE}; while read -r id out; do ${script}; done`],
+              job: `{task_id} ${out}`,
+              ...(done && { done }),
+            }
+          : { run: ["bash", "-c", `${PRELUDE}; id=$TROIKA_TASK_ID; out=$0; proof=$0; ${script}\n`, out] };
+        const prover = serve({ ...entry, grace_s: 1, ...(job && { load_s: 1 }) }, { system });
+        for (const stop of STOPS) {
+          const task_id = `${random.pick([1, 2, 3, 4, 5])}-${stop}`;
+          const ended = await prover
+            .prove({ ...TASK, task_id, max_runtime_ms: 4_000 })
+            .then(contentOf, (error) => error);
+          expect(ended, task_id).toBeInstanceOf(ProverError);
+        }
+        const patient = serve(entry, { system });
+        expect(contentOf(await patient.prove({ ...TASK, task_id: "0-none" }))).toBe(WHOLE);
+      },
+      120_000,
+    );
+  });
 
 test.runIf(process.platform === "linux")(
-  "an exit of 0 never overtakes a signal that the guard received first",
+  "exit code 0 never masks a signal that the guard received first",
   async () => {
-    // When a frozen guard wakes up, its threads race for the two signals.
+    // When a frozen guard resumes, its threads race to handle the two pending signals.
     const script =
       "sleep 0.05; kill -STOP $PPID; sleep 0.02; kill $PPID; (sleep 0.02; kill -CONT $PPID) & exit 0";
     for (let round = 0; round < 30; round++) {
@@ -111,8 +117,10 @@ test.runIf(has_python && process.platform === "linux").concurrent.for([
   ["by its path", serve, "path = sys.argv[1]"],
   ["behind a symbolic link", linked.serve, "path = sys.argv[1]"],
   ["by another name", serve, 'path = "other"; open(path, "w").close(); os.link(path, sys.argv[1])'],
-] as const)("a writer that has only mapped the result is awaited: %s", async ([, serve, path]) => {
-  const program = `
+] as const)(
+  "the pool waits for a writer that has only memory-mapped the result: %s",
+  async ([, serve, path]) => {
+    const program = `
 import ctypes, mmap, os, sys, time
 libc = ctypes.CDLL(None)
 libc.mmap.restype = ctypes.c_void_p
@@ -123,11 +131,12 @@ with open(path, "w+b") as file:
 if os.fork() == 0:
     time.sleep(2)
     ctypes.memmove(at, b"whole", 5)`;
-  expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
-});
+    expect(contentOf(await serve({ run: ["python3", "-c", program, "{output}"] }).prove(TASK))).toBe("whole");
+  },
+);
 
 test.runIf(has_python && process.platform === "linux")(
-  "a process that hides its open files is awaited",
+  "the pool waits for a process that hides its open files",
   (context) => {
     const folder = mkdtempSync(join(tmpdir(), "troika-hidden-"));
     context.onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -138,7 +147,7 @@ import ctypes, sys, time
 ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)
 with open(sys.argv[1], "wb", buffering=0) as file:
     file.write(b"w"); print(flush=True); time.sleep(2); file.write(b"hole")`;
-    // Root sees all, so another process watches, as a user who is not root.
+    // Root can see every process's open files, so run the check in a separate, unprivileged process.
     const watcher = `
     import { spawn } from "node:child_process";
     import { once } from "node:events";

@@ -1,4 +1,7 @@
-/** Entries with `"strict": true`. A task is completed only by a stated success, and by a result that was whole at that moment. */
+/**
+ * Tests provers file entries with `"strict": true`. A task completes only if the prover explicitly reports
+ * success, and its result is already complete at that moment.
+ */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +14,10 @@ const { root, serve } = scriptedProvers();
 
 const command = (script: string, more = {}) =>
   serve({ run: ["bash", "-c", script, "bash", "{output}"], strict: true, ...more });
-/** The script runs for each job, with `$out` and `$id`. */
+/**
+ * Creates a long-running program that runs the script for each job, with the output path in `$out` and the
+ * task ID in `$id`.
+ */
 const program = (script: string, more = {}, circuit = {}) =>
   serve(
     {
@@ -29,7 +35,7 @@ async function resultOf(prover: CommandProver, task_id = "task-1"): Promise<stri
 }
 
 describe.runIf(process.platform === "linux").concurrent("a strict job program", () => {
-  test("succeeds with nothing but a null error or an exit of 0, and stays loaded", async () => {
+  test("succeeds and stays loaded if its response contains at most a null error and exit 0", async () => {
     const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`);
     const answers = ["{}", "{ }\\r", '{"error":null}', '{"exit":0}', '{\\n "error": null,\\n "exit": 0\\n}'];
     for (const [index, answer] of answers.entries())
@@ -37,7 +43,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(prover.logged).toEqual([]);
   });
 
-  test("fails with any other error or exit", async () => {
+  test("fails with any other value of error or exit", async () => {
     const prover = program(`printf half > "$out"; ${SAY_ID}`);
     for (const [answer, code, message] of [
       ['{"error":{}}', "exit-1", '"error": {}'],
@@ -53,7 +59,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     }
   });
 
-  test("stays loaded after an input without a proof", async () => {
+  test("stays loaded after an invalid input", async () => {
     const prover = program(`printf $((++n)) > "$out"; ${SAY_ID}`);
     await expect(resultOf(prover, '{"error":"no leaf","exit":65}')).rejects.toThrow("no leaf");
     expect(await resultOf(prover, "{}")).toBe("2");
@@ -72,7 +78,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(await resultOf(prover, lines.join("\\n"))).toBe("whole");
   });
 
-  test("is told once, while its job waits, that a line of JSON is no answer", async () => {
+  test("triggers one warning for JSON lines that aren't responses, while its job keeps waiting", async () => {
     const prover = program(`printf whole > "$out"; printf '{"ok":"secret"}\\n{"ok":true}\\n'`);
     const stop = new AbortController();
     const proving = prover.prove(TASK, { signal: stop.signal });
@@ -83,14 +89,14 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(prover.logged.join()).not.toContain("secret");
   });
 
-  test("completes no task by an exit in its first job", async () => {
+  test("fails if it exits during its first job without responding", async () => {
     for (const log of ["", `echo '{"step":1}';`])
       await expect(resultOf(program(`printf half > "$out"; ${log} exit`))).rejects.toThrow(
         "without responding",
       );
   });
 
-  test("may exit after each answer", async () => {
+  test("may exit after each response", async () => {
     const prover = program(`printf $id > "$out"; echo {}; exit`);
     expect([await resultOf(prover, "a"), await resultOf(prover, "b")]).toEqual(["a", "b"]);
   });
@@ -98,7 +104,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
   test.each([
     ["{}", {}],
     ["DONE", { done: "DONE" }],
-  ])("fails if its result is open at the answer %s", async (answer, more) => {
+  ])("fails if its result is still open when it responds with %s", async (answer, more) => {
     const prover = program(`exec 3> "$out"; printf half >&3; echo $id`, { grace_s: 1, ...more });
     await expect(resultOf(prover, answer)).rejects.toThrow("still open for writing");
   });
@@ -118,7 +124,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     ["a logged error", '{"level":"warn","error":"slow"}', "{}", {}],
     ["an early success", "{}", "{}", {}],
     ["an error before its done text", '{"error":"no leaf"}', "DONE", { done: "DONE" }],
-  ])("completes no later job with the answer that follows %s", async (_, early, answer, more) => {
+  ])("doesn't complete the next job with a late response that follows %s", async (_, early, answer, more) => {
     const late = `${SAY_ID}; IFS=$'\\t' read -r dir id; printf half > "$dir/output"`;
     const prover = program(
       `if [ "$id" = next ]; then printf whole > "$out"; else ${late}; fi; echo ${answer}`,
@@ -128,7 +134,7 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
     expect(await resultOf(prover, "next")).toBe("whole");
   });
 
-  test("may answer with the result itself", async () => {
+  test("may respond with the result itself", async () => {
     const prover = program(
       `echo '{"seal":"begun"}'; echo '{"seal":"0x01","journal":"0x"}'`,
       {},
@@ -139,23 +145,23 @@ describe.runIf(process.platform === "linux").concurrent("a strict job program", 
 });
 
 describe.runIf(process.platform === "linux").concurrent("a strict command", () => {
-  test("succeeds by its exit, also if it leaves a daemon that only reads", async () => {
+  test("succeeds by exiting with 0, even if it leaves behind a daemon that only reads", async () => {
     expect(await resultOf(command('printf whole > "$1"'))).toBe("whole");
     expect(await resultOf(command('printf whole > "$1"; sleep 600 < "$1" &'))).toBe("whole");
   });
 
-  test("gets a warning if it leaves a process, which might have written later", async () => {
+  test("triggers a warning if it leaves a process running, which could write later", async () => {
     const [tidy, untidy] = [command('printf whole > "$1"'), command('printf whole > "$1"; sleep 600 &')];
     await Promise.all([resultOf(tidy), resultOf(untidy)]);
     expect([tidy.logged, untidy.logged]).toEqual([[], [expect.stringContaining("left a process running")]]);
   });
 
-  test("fails if it leaves a writer, which could be killed halfway", async () => {
+  test("fails if it leaves a writer running, which could be killed halfway", async () => {
     const script = 'exec 3> "$1"; printf half >&3; { sleep 15; kill -KILL $BASHPID; } &';
     await expect(resultOf(command(script))).rejects.toThrow("still open for writing");
   });
 
-  test("fails if a process changes the result when it is ended", async () => {
+  test("fails if a process modifies the result while being terminated", async () => {
     const ready = join(root, randomUUID());
     const daemon = `trap 'printf mo >> "$1"; exit' TERM; touch "${ready}"; sleep 600 & wait`;
     const script = `printf half > "$1"; (${daemon}) & until [ -e "${ready}" ]; do sleep 0.02; done`;

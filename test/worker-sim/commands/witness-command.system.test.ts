@@ -1,4 +1,7 @@
-/** Witness commands through a real cluster and pool, with calculators that `circom --c` and `make` build here. */
+/**
+ * Tests witness commands with a real cluster and pool, using native calculators built with `circom --c` and
+ * `make`.
+ */
 
 import { execFile, spawnSync } from "node:child_process";
 import {
@@ -82,7 +85,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     copyFileSync(inProject(`test/circuits/sources/${name}.circom`), at(`${name}.circom`));
     const circom = [inProject("node_modules/circom2/cli.js"), `${name}.circom`, "--c", "--O2"];
     await execute(process.execPath, circom, { cwd: folder });
-    // These files are the same for all circuits, and take most of the time.
+    // Reuse these object files, which are the same for all circuits and take most of the build time.
     for (const shared of name === "mul" ? [] : ["main.o", "calcwit.o", "fr.o"])
       copyFileSync(at(`mul_cpp/${shared}`), at(`${name}_cpp/${shared}`));
     await execute("make", ["CFLAGS=-std=c++11 -I."], { cwd: at(`${name}_cpp`) });
@@ -145,23 +148,26 @@ describe.skipIf(!canBuild)("a witness command", () => {
     rmSync(folder, { recursive: true });
   });
 
-  test.each(["mul", "plonk", "with-run"])("%s gets every digit, inline and from a file", async (name) => {
-    const public_inputs = ["18014398509481986", "2"];
-    const worker_id = name === "with-run" ? "cpu.with-run" : "cpu";
-    expect(await submit(name, '{"p":2,"s":9007199254740993}')).toMatchObject({ public_inputs, worker_id });
-    writeFileSync(at("secret.json"), '\ufeff{"s":9007199254740993}\r\n');
-    expect(await submit(name, '{"p":2}', "--file", `input=${at("secret.json")}`)).toMatchObject({
-      public_inputs,
-    });
-  });
+  test.each(["mul", "plonk", "with-run"])(
+    "%s receives large integers at full precision, inline and from a file",
+    async (name) => {
+      const public_inputs = ["18014398509481986", "2"];
+      const worker_id = name === "with-run" ? "cpu.with-run" : "cpu";
+      expect(await submit(name, '{"p":2,"s":9007199254740993}')).toMatchObject({ public_inputs, worker_id });
+      writeFileSync(at("secret.json"), '\ufeff{"s":9007199254740993}\r\n');
+      expect(await submit(name, '{"p":2}', "--file", `input=${at("secret.json")}`)).toMatchObject({
+        public_inputs,
+      });
+    },
+  );
 
-  test("replaces a wasm, gets reduced decimal strings, and cannot dump its memory", async () => {
+  test("takes precedence over a wasm, receives reduced decimal strings, and can't dump core", async () => {
     const s = String(FIELD_ORDER - 3n);
     expect(await submit("with-wasm", '{"p":true,"s":"-3"}')).toMatchObject({ public_inputs: [s, "1"] });
     expect(readFileSync(at("seen"), "utf8")).toBe(`0\n00000000\n{"p":"1","s":"${s}"}`);
   });
 
-  test("takes buses as flat lists and by their fields", async () => {
+  test("accepts buses both as flat lists and as objects", async () => {
     const { input } = CIRCUITS.shapes;
     const { public_inputs } = recorded("shapes");
     for (const hidden of [
@@ -177,16 +183,16 @@ describe.skipIf(!canBuild)("a witness command", () => {
       });
   });
 
-  test("gets the task's context", async () => {
+  test("receives the task's context", async () => {
     expect(await ended("bound", { input: { s: 3 } })).toMatchObject({ status: "completed" });
   });
 
-  test("runs in all slots of the pool at once", async () => {
+  test("runs concurrently in all of the pool's slots", async () => {
     const both = await Promise.all([3, 4].map((s) => ended("together", { input: { p: 2, s } })));
     expect(both.map(({ status }) => status)).toEqual(["completed", "completed"]);
   });
 
-  test("makes an external result, and does not run for a task that brings this witness", async () => {
+  test("can output a witness as an external result, and is skipped for a task that supplies that witness", async () => {
     const { task_id } = await ended("external", { input: { p: 2, s: "0x7" } });
     for (const name of ["crashing", "with-run"])
       expect(await ended(name, { input: { p: 2 }, after: { witness: task_id } })).toMatchObject({
@@ -213,7 +219,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
       { input: { p: 2, s: 3 }, expect: { signal_0: 7 } },
       "the public signal signal_0 differs from the value that the task expects",
     ],
-  ])("%j fails at once, without what the circuit logs", async (body, reason) => {
+  ])("fails %j immediately, without leaking the circuit's log output", async (body, reason) => {
     for (const name of ["mul", "with-run", "hidden-exit"]) {
       const task = await ended(name, body);
       expect(task).toMatchObject({
@@ -225,7 +231,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     expect(JSON.stringify(log)).not.toMatch(/\bs is \d/);
   });
 
-  test("a real .dat file shows that a calculator is for another key, so its verdict fails no task", async () => {
+  test("can't fail a task if its real .dat file shows that it was built for a different key", async () => {
     for (const name of ["mul", "shapes"] as const) {
       const { witness_size } = await readProvingKey(circuitFiles(name).zkey);
       expect(await witnessSizeOf([at(`${name}_cpp/${name}`)])).toBe(witness_size);
@@ -245,7 +251,7 @@ describe.skipIf(!canBuild)("a witness command", () => {
     );
   });
 
-  test("proves a sealed task, and withholds why one fails", async () => {
+  test("proves sealed tasks, and withholds the reason when one fails", async () => {
     const sealed = async (s: number) =>
       ended("mul", await seal("mul", { input: { p: 2, s } }, { recipient, public: ["p"] }));
     expect(await sealed(5)).toMatchObject({ status: "completed", public_inputs: ["10", "2"] });
@@ -254,26 +260,29 @@ describe.skipIf(!canBuild)("a witness command", () => {
     expect(JSON.stringify(log)).not.toMatch(/Failed assert|troika-failed/);
   });
 
-  test.each(["cancellation", "time limit"])("is ended by a %s, and leaves no file", async (cause) => {
-    // The command must have started before its time is over, also on a busy machine.
-    const limit = cause === "time limit" ? { max_runtime_ms: 10_000, max_attempts: 1 } : {};
-    const { task_id } = await client.tasks.submit("endless", { input: { p: 2, s: 3 }, ...limit });
-    await eventually("the command runs", async () => existsSync(at(task_id)));
-    if (cause === "cancellation") await client.tasks.cancel(task_id);
-    await eventually(
-      "the command has ended",
-      async () => !lives(Number(readFileSync(at(task_id), "utf8")), undefined),
-    );
-    await eventually(
-      "no attempt has a directory",
-      async () => globSync("cache/**/proof-*", { cwd: folder }).length === 0,
-    );
-  });
+  test.each(["cancellation", "time limit"])(
+    "is stopped by a %s, and leaves no files behind",
+    async (cause) => {
+      // The limit must be long enough for the command to start, even on a busy machine.
+      const limit = cause === "time limit" ? { max_runtime_ms: 10_000, max_attempts: 1 } : {};
+      const { task_id } = await client.tasks.submit("endless", { input: { p: 2, s: 3 }, ...limit });
+      await eventually("the command runs", async () => existsSync(at(task_id)));
+      if (cause === "cancellation") await client.tasks.cancel(task_id);
+      await eventually(
+        "the command has ended",
+        async () => !lives(Number(readFileSync(at(task_id), "utf8")), undefined),
+      );
+      await eventually(
+        "no attempt has a directory",
+        async () => globSync("cache/**/proof-*", { cwd: folder }).length === 0,
+      );
+    },
+  );
 
   test.each([
     ["no-entry", /no wasm.*"witness"/],
     ["absent", /could not be started: it wasn't found. Correct "witness"/],
-  ])("the pool says why it takes no task of %s", async (circuit, reason) => {
+  ])("the pool reports why it doesn't take tasks for %s", async (circuit, reason) => {
     const problem = async () =>
       (await client.workers.get("cpu")).problems?.find((one) => one.circuit === circuit);
     await eventually("the pool has a problem", async () => (await problem()) !== undefined);
@@ -294,11 +303,11 @@ describe.skipIf(!canBuild)("a witness command", () => {
     ["cut", /\{witness\} is truncated.*blame its machine/s],
     ["no-dat", /cannot open its \.dat file.*blame its machine/s],
     ["other-key", /it has 4 signals.*blame its machine/s],
-  ])("the command of %s does not make the input invalid", async (name, message) => {
+  ])("a failure of the %s command isn't reported as invalid input", async (name, message) => {
     await expect(tryEntry(name)).rejects.toThrow(message);
   });
 
-  test("the manual's entries for a calculator prove", async () => {
+  test("the manual's example calculator entries produce valid proofs", async () => {
     for (const ending of ["", ".dat"]) copyFileSync(at(`mul_cpp/mul${ending}`), at(`email${ending}`));
     await troika("circuits", "add", "email", ...native(circuitFiles("mul").zkey));
     const entries = examplesOf("native-witness").filter(

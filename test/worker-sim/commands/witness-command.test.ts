@@ -1,4 +1,7 @@
-/** What the pool does before and after a witness command. witness-command.system.test.ts has the tests that need circom's calculator. */
+/**
+ * Tests how the pool prepares a witness command's input and checks its output. The tests that need a real
+ * circom calculator are in witness-command.system.test.ts.
+ */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +15,10 @@ import { circuitFiles } from "../../circuits/index.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "troika witness "));
 const at = (name: string) => join(folder, name);
-/** The code of a proving thread runs in this thread, because the faults of `npm run mutate` reach no other. */
+/**
+ * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
+ * threads.
+ */
 const run = (job: ThreadJob) => answer({ ...job, cores: 1, built_in: undefined });
 const { zkey, wasm } = circuitFiles("mul");
 const JOB = { circuit: "mul", task_id: "a", input: { p: 2, s: 3 }, files: { zkey, wasm } };
@@ -20,7 +26,7 @@ const JOB = { circuit: "mul", task_id: "a", input: { p: 2, s: 3 }, files: { zkey
 beforeAll(async () => void (await run({ ...JOB, witness_file: at("finished") })));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** The command keeps a copy of its input, and delivers the witness of 6 = 2·3. */
+/** Runs a fake witness command, which saves a copy of its input and writes the witness for 6 = 2·3. */
 function calculate(job: Partial<ThreadJob>): Promise<string> {
   const script = 'cp "$0" ../seen; cp ../finished "$1"';
   return calculateWitness({
@@ -39,7 +45,7 @@ function calculate(job: Partial<ThreadJob>): Promise<string> {
   });
 }
 
-test("a witness command gets reduced decimal strings with every digit", async () => {
+test("a witness command receives reduced decimal strings at full precision", async () => {
   writeFileSync(at("input.json"), '{"s":9007199254740993}');
   await calculate({ input: { p: [true, "-3", "0x10"] }, task_files: { input: at("input.json") } });
   expect(JSON.parse(readFileSync(at("seen"), "utf8"))).toEqual({
@@ -48,7 +54,7 @@ test("a witness command gets reduced decimal strings with every digit", async ()
   });
 });
 
-test("a command's witness is refused unless it has the task's public signals", async () => {
+test("a command's witness is rejected unless it matches the task's public signals", async () => {
   const stating = (value: string) =>
     calculate({
       expected: [

@@ -1,4 +1,4 @@
-// Without blinding, proofs equal those of snarkjs byte for byte, for every Groth16 key on BN254 of the project.
+// Checks that unblinded proofs match snarkjs's byte for byte, for every BN254 Groth16 key in the repository.
 
 import { execFile } from "node:child_process";
 import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -23,10 +23,15 @@ const keys = globSync(["worker-sim/circuits/*/*.zkey", "test/circuits/made/bn128
 beforeAll(startSnarkjsWithoutBlinding);
 afterAll(closeHelpers);
 
-test.each(keys)("%s", (zkey) => expectAgreement(cwd + zkey, [WITNESSES.random, WITNESSES.edges]), 600_000);
+test.each(keys)(
+  "proofs match snarkjs for %s",
+  (zkey) => expectAgreement(cwd + zkey, [WITNESSES.random, WITNESSES.edges]),
+  600_000,
+);
 
-// snarkjs would take long here. The proof of a fitted key is valid only if it is right, and the generator has its own arithmetic.
-test("a fitted key with more long scalars than a sparse MSM copies at a time", async () => {
+// snarkjs would be too slow here, so we verify the proof instead. With this synthetic key, only a correct
+// proof is valid, and the key generator uses independent arithmetic.
+test("proves with a synthetic key that has more long scalars than a sparse MSM copies at a time", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-agreement-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const prefix = join(folder, "key");
@@ -42,10 +47,11 @@ test("a fitted key with more long scalars than a sparse MSM copies at a time", a
   expect(() => assertValid("fitted", header, { proof, public_inputs: publicSignals })).not.toThrow();
 }, 600_000);
 
-test("terms of more than 4 GiB reach a helper whole", async () => {
+test("more than 4 GiB of terms reach a helper thread intact", async () => {
   const { zkey } = circuitFiles("bits");
   const key = await loadKey(zkey, await readProvingKey(zkey));
-  // The padding is terms for signal 0, which the prover skips if that signal is 0. They are never written, so they take no memory.
+  // The padding consists of terms for signal 0, which the prover skips when that signal is 0. It is never
+  // written to, so it uses no physical memory.
   const padding_bytes = 44 * Math.ceil(2 ** 32 / 44);
   const terms = new SharedArrayBuffer(padding_bytes + key.terms.byteLength);
   new Uint8Array(terms, padding_bytes).set(new Uint8Array(key.terms));
@@ -59,9 +65,10 @@ test("terms of more than 4 GiB reach a helper whole", async () => {
   expect(await unblindedProof({ ...key, terms }, witness, 2)).toBe(expected);
 }, 600_000);
 
-// V8's flags hold for a whole process. AVX2 needs the optimising compiler, which would otherwise come too late for one proof.
+// Use a child process, because V8 flags are process-wide. AVX2 needs the optimizing compiler, which without
+// --no-liftoff would kick in too late for a single proof.
 test.each(["with", "without"])(
-  "on 1, 2, 3 and 16 threads, %s AVX2",
+  "proofs match snarkjs on 1, 2, 3 and 16 threads, %s AVX2",
   async (mode) => {
     const folder = mkdtempSync(join(tmpdir(), "troika-agreement-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));

@@ -1,4 +1,5 @@
-// Compares proofs without blinding with those of snarkjs. snarkjs proves any witness, so no circuit is needed.
+// Helpers for comparing unblinded proofs with snarkjs's. snarkjs will prove any witness, even an invalid one,
+// so no circuit is needed.
 
 import { readFileSync } from "node:fs";
 import { bn254 } from "@noble/curves/bn254.js";
@@ -30,14 +31,17 @@ export const WITNESSES = {
   unreduced: (random: Random) => random.pick([r, r + 1n, (1n << 256n) - 1n, random.bigBelow(1n << 256n)]),
 };
 
-/** Makes snarkjs take r = s = 0. */
+/** Starts snarkjs with its blinding factors fixed at r = s = 0. */
 export async function startSnarkjsWithoutBlinding(): Promise<void> {
   await startSnarkjs();
   const { Fr } = Reflect.get(globalThis, "curve_bn128");
   Fr.random = () => Fr.zero;
 }
 
-/** Returns a `.wtns` file of such elements, and the proof that snarkjs makes for it, as JSON. */
+/**
+ * Generates a `.wtns` file with values drawn from `element`, and returns it along with snarkjs's proof as
+ * JSON.
+ */
 export async function referenceProof(zkey: string, element: (random: Random) => bigint, seed: number) {
   const header = await readProvingKey(zkey);
   const random = seeded(seed);
@@ -50,7 +54,10 @@ export async function referenceProof(zkey: string, element: (random: Random) => 
   return { file, expected: JSON.stringify(await groth16.prove(readFileSync(zkey), reduced)) };
 }
 
-/** With and without precomputed points, on one thread and on three. The same threads serve each witness in turn. */
+/**
+ * Checks that our proofs match snarkjs's, with and without precomputed points, on one thread and on three.
+ * The threads are reused for every witness.
+ */
 export async function expectAgreement(zkey: string, kinds = Object.values(WITNESSES)): Promise<void> {
   const header = await readProvingKey(zkey);
   const plain = await loadKey(zkey, header);

@@ -1,4 +1,5 @@
-// Without blinding, proofs equal those of snarkjs byte for byte. The larger keys are in agreement.system.test.ts.
+// Checks that unblinded proofs match snarkjs's byte for byte. agreement.system.test.ts covers the larger
+// keys.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -25,11 +26,12 @@ const { Fp } = bn254.fields;
 beforeAll(startSnarkjsWithoutBlinding);
 afterAll(closeHelpers);
 
-test.each(["nopub", "mul", "shapes"] as const)("the key of %s, with all kinds of witnesses", (name) =>
-  expectAgreement(circuitFiles(name).zkey),
+test.each(["nopub", "mul", "shapes"] as const)(
+  "proofs match snarkjs for %s, with every kind of witness",
+  (name) => expectAgreement(circuitFiles(name).zkey),
 );
 
-test("a key that is large enough for several threads, and has a constraint with 256 terms", () =>
+test("proofs match snarkjs for a key that uses several threads and has a 256-term constraint", () =>
   expectAgreement(circuitFiles("bits").zkey, [WITNESSES.random]));
 
 test.each([
@@ -37,7 +39,7 @@ test.each([
   ["opposite", [1, -1]],
   ["equal, opposite and at infinity", [1, 1, -1, 0, -1, 1, -1]],
   ["at infinity", [0]],
-])("a key whose points are %s", (_, signs) => {
+])("proofs match snarkjs for a key whose points are %s", (_, signs) => {
   const zkey = changedKey(circuitFiles("shapes").zkey, (section) => {
     // These are alpha and beta.
     const [g1, g2] = [section("header").subarray(84, 148), section("header").subarray(212, 340)];
@@ -56,7 +58,7 @@ test.each([
   return expectAgreement(zkey, [WITNESSES.ones, WITNESSES["minus ones"], WITNESSES.edges]);
 });
 
-test("a key whose terms are in no order", () => {
+test("proofs match snarkjs for a key with shuffled terms", () => {
   const zkey = changedKey(circuitFiles("bits").zkey, (section) => {
     const [terms, random] = [section("terms").subarray(4), seeded(1)];
     const termAt = (i: number) => terms.subarray(44 * i, 44 * (i + 1));
@@ -69,7 +71,7 @@ test("a key whose terms are in no order", () => {
   return expectAgreement(zkey, [WITNESSES.random]);
 });
 
-test("MSMs that are cut by points for many threads", async () => {
+test("proofs match snarkjs when MSMs are split by point range across many threads", async () => {
   const { zkey } = circuitFiles("bits");
   const plain = await loadKey(zkey, await readProvingKey(zkey));
   const { file, expected } = await referenceProof(zkey, WITNESSES.edges, 1);
@@ -83,7 +85,7 @@ test("MSMs that are cut by points for many threads", async () => {
   }
 });
 
-test("one bucket takes more points than several batches hold", () => {
+test("a single bucket correctly accumulates several batches of points", () => {
   const { BASE } = bn254.G1.Point;
   const point = Float64Array.from([BASE.x, BASE.y].flatMap((value) => limbsOf(Fp.mul(value, R))));
   const buckets = new Buckets(1, 1);

@@ -8,11 +8,11 @@ await mclReady;
 
 const key = recorded("mul").verifying_key as unknown as VerifyingKey;
 
-test("a blinded proof does not let anybody test a guess at the unblinded one", () => {
+test("a blinded proof can't be used to confirm a guess of the unblinded one", () => {
   const guess = unblinded([], key);
   const [first, second] = [blinded(guess, key), blinded(guess, key)];
   for (const point of ["A", "B", "C"] as const)
     expect(new Set([guess, first, second].map((proof) => proof[point].getStr())).size, point).toBe(3);
-  // A factor that only moved from A to B would leave their pairing as it was.
+  // If blinding only moved a factor from A to B, their pairing would be unchanged.
   expect(mcl.pairing(first.A, first.B).isEqual(mcl.pairing(guess.A, guess.B))).toBe(false);
 });

@@ -9,7 +9,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 export type SectionOf = (name: keyof typeof GROTH16_SECTION | "header") => Buffer;
 
-/** Returns the path of a copy, whose sections `change` has changed in place. */
+/** Copies a key, lets `change` modify the copy's sections in place, and returns the copy's path. */
 export function changedKey(zkey: string, change: (section: SectionOf) => unknown): string {
   return changedSections(zkey, GROTH16_SECTION, change);
 }

@@ -1,4 +1,5 @@
-// What the threads do with the built-in prover's results: blinding, the check, and damaged keys.
+// Tests how the proving threads blind and verify the built-in prover's proofs, and how they handle corrupt
+// keys.
 
 import { copyFileSync } from "node:fs";
 import { afterAll, expect, onTestFinished, test } from "vitest";
@@ -28,7 +29,7 @@ test("two proofs of one input are valid, and differ in all three points", async 
   expect([points.size, faults]).toEqual([6, []]);
 });
 
-test("a witness that does not satisfy the key gives no proof and no number, and is not the prover's fault", async () => {
+test("an unsatisfying witness fails as no-proof, leaks no values, and isn't blamed on the prover", async () => {
   const error = await threads
     .run({ ...job, task_id: "wrong", files: { ...files, wasm: circuitFiles("mul2").wasm } })
     .catch((e) => e);
@@ -39,13 +40,13 @@ test("a witness that does not satisfy the key gives no proof and no number, and 
 
 const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
 
-/** Only a load by the built-in prover notices this. */
+/** Corrupts a key file in a way that is detected only when the built-in prover loads it. */
 function damage(zkey: string): void {
   const damaged = changedKey(zkey, (section) => flip(section("H"), 200));
   copyFileSync(damaged, zkey);
 }
 
-test("snarkjs does not prove beside a loaded key for which there is no spare memory", async () => {
+test("a loaded key is evicted before snarkjs runs if there is no spare memory", async () => {
   const zkey = changedKey(files.zkey, () => {});
   const run = (wasm: string) => threads.run({ ...job, task_id: "beside", files: { zkey, wasm } });
   await run(files.wasm);
@@ -55,9 +56,9 @@ test("snarkjs does not prove beside a loaded key for which there is no spare mem
   await expect(run(files.wasm)).rejects.toMatchObject({ code: "key-mismatch" });
 });
 
-test("after one fault of the built-in prover, snarkjs keeps the key", async () => {
+test("after the built-in prover fails once, the key is always proved with snarkjs", async () => {
   onTestFinished(() => void faults.splice(0));
-  // The loaded key lacks the point of the private signal, which does not matter while that is 0.
+  // The loaded key is missing the private signal's point, which has no effect as long as that signal is 0.
   const zkey = changedKey(files.zkey, (section) => section("C").fill(0));
   const run = (s: number) =>
     threads.run({ ...job, task_id: "fault", input: { p: 2, s }, files: { ...files, zkey } });
@@ -81,7 +82,7 @@ test.each<[string, (section: SectionOf) => unknown, string]>([
   ["a point off the curve", (s) => flip(s("H"), 200), "point 3 of its section H is not on the curve"],
   ["a point off the twist", (s) => flip(s("B"), 100), "point 0 of its section B is not on the curve"],
   ["a delta off the twist", (s) => flip(s("header"), 600), "vk_delta_2 is not on the curve"],
-])("a key with %s is called damaged", async (_, change, message) => {
+])("a key with %s is reported as corrupt", async (_, change, message) => {
   const running = threads.run({ ...job, files: { ...files, zkey: changedKey(files.zkey, change) } });
   await expect(running).rejects.toMatchObject({
     code: "key-mismatch",

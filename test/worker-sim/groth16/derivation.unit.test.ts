@@ -1,5 +1,6 @@
-// Proofs with derived points must equal those with the key's own points before blinding. That holds for any points, any constraints and any
-// witness whose signal 0 is 1, so these keys are made up from the points of a real one. switches.test.ts covers valid proofs.
+// Checks that derived points produce the same unblinded proofs as the key's own points. This holds for any
+// points, any constraints and any witness whose signal 0 is 1, so we build synthetic keys from a real key's
+// points. switches.test.ts covers valid proofs.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -63,7 +64,10 @@ const ROWS = {
   ],
 } satisfies Record<string, Row>;
 
-/** Each gives the index and the sign of the real point that becomes point i of H, or nothing for infinity. */
+/**
+ * Patterns for filling section H. Each maps i to the index and sign of a point in the real key, or to [] for
+ * the point at infinity.
+ */
 const POINTS = {
   distinct: (i: number) => [i % real.header.domain, 1],
   equal: () => [0, 1],
@@ -71,7 +75,7 @@ const POINTS = {
   "mostly infinite": (i: number) => (i % 5 === 1 ? [i, 1] : []),
 };
 
-/** Gives the first points of a section to the signals from 2 on, which are private. */
+/** Assigns a section's first points to the private signals, which start at index 2. */
 function firstOf({ degree, points, indexes }: Bases): Bases {
   const count = Math.min(indexes.length, SIGNALS - 2);
   const own = sharedArray(Uint32Array, count);
@@ -132,7 +136,7 @@ async function expectSameProofs(random: Random, key: Groth16Key): Promise<void> 
   const derived = withDerived(key);
   for (const name of ["edges", random.pick(["random", "zeros", "minus ones"] as const), "bits"] as const) {
     const witness = witnessOf(random, WITNESSES[name]);
-    // The plan of the MSMs may be made for quite different witnesses.
+    // The result must be correct even if the MSMs were planned for very different witnesses.
     const expected_sizes = random.pick([0, Infinity].map((size) => ({ U: size, Q: size })));
     expect(await unblindedProof({ ...derived, expected_sizes }, witness, 1), name).toBe(
       await unblindedProof(key, witness, 1),
@@ -174,7 +178,7 @@ test("helper threads and precomputations give the same proof for a domain of sev
   expect(await unblindedProof(withPrecomputations(derived), witness, 1)).toBe(expected);
 }, 120_000);
 
-test("rows that are 0 and small negative products cost nothing, and both methods count that alike", () => {
+test("both methods count zero rows and small negative products as (almost) free", () => {
   const random = seeded(2);
   const witness = witnessOf(random, WITNESSES.zeros);
   const checks = keyOf(random, 64, 40, ROWS["checks of bits"]);
@@ -196,7 +200,7 @@ function affineOf({ points, indexes }: Bases) {
   });
 }
 
-test("points are multiplied as the library noble multiplies them", () => {
+test("scalar multiplication matches the noble library", () => {
   const random = seeded(3);
   const lambda = Fr.pow(5n, (Fr.ORDER - 1n) / 3n);
   const special = [

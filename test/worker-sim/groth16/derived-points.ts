@@ -1,4 +1,4 @@
-// A disk cache for derived points in a directory of the test, and the points of a small real key.
+// Test helpers for storing derived points in a temporary directory, and for corrupting them.
 
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -27,5 +27,5 @@ export function changeFile(path: string, change: (content: Buffer) => Uint8Array
   writeFileSync(path, change(readFileSync(path)));
 }
 
-/** Returns points that pass every check of their file, but make each proof invalid. */
+/** Returns points that pass the file's integrity checks, but make every proof invalid. */
 export const spoiled = (derived: DerivedBases): DerivedBases => ({ ...derived, U: derived.Q });

@@ -25,7 +25,7 @@ test.each([
   expect(seen).toEqual([is_fallback, is_fallback]);
 });
 
-test("a key stays loaded between the tasks of a witness command, although no memory is spare", async () => {
+test("a key stays loaded between tasks that use a witness command, even with no spare memory", async () => {
   const key = { terms: new SharedArrayBuffer(8), bases: {} } as unknown as LoadedKey;
   for (const msm of ["A", "B", "C", "H"])
     Object.assign(key.bases, { [msm]: { points: new Float64Array(12), indexes: new Uint32Array(1) } });
@@ -49,7 +49,7 @@ test("a key stays loaded between the tasks of a witness command, although no mem
 });
 
 test.each([true, false])(
-  "a thread's unsatisfiedKey: %s is kept, whatever the message",
+  "a thread's unsatisfiedKey flag (%s) is preserved regardless of the message",
   async (unsatisfiedKey) => {
     const dispatcher = createDispatcher(
       async () => ({ type: "failed", code: "no-proof", message: "any text", unsatisfiedKey }),

@@ -1,4 +1,5 @@
-// A real pool completes every task with a valid proof, also if the built-in prover cannot run, or computes wrongly.
+// Checks that a real pool completes every task with a valid proof, even if the built-in prover can't run or
+// computes wrong results.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -41,45 +42,49 @@ test.each<Case>([
     undefined,
     0,
   ],
-])("%s", { timeout: 300_000 }, async (_, flags, variables, warning, faults) => {
-  const coordinator = await startCoordinator();
-  const statements = ["a", "b", "c"].map((task_id) => {
-    const input = preimage.input.parse({ preimage: ["1", "2"] });
-    const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
-    coordinator.queue.push({
-      circuit: "preimage",
-      task_id,
-      input: { ...input, blinding: "1", context: public_inputs.at(-1) },
+])(
+  "the pool delivers valid proofs %s",
+  { timeout: 300_000 },
+  async (_, flags, variables, warning, faults) => {
+    const coordinator = await startCoordinator();
+    const statements = ["a", "b", "c"].map((task_id) => {
+      const input = preimage.input.parse({ preimage: ["1", "2"] });
+      const { public_inputs } = atOnce(preimage.statement({ task_id, input, blinding: "1" }));
+      coordinator.queue.push({
+        circuit: "preimage",
+        task_id,
+        input: { ...input, blinding: "1", context: public_inputs.at(-1) },
+      });
+      return { task_id, public_inputs };
     });
-    return { task_id, public_inputs };
-  });
-  const env = {
-    HOME: folder,
-    TROIKA_URL: coordinator.url,
-    CONCURRENCY: "1",
-    METRICS_PORT: "0",
-    METRICS_HOST: "127.0.0.1",
-    ...variables,
-  };
-  const pool = spawn(process.execPath, [...flags, pathOf("../../../cli/main.ts"), "pool"], { env });
-  const exited = once(pool, "exit");
-  onTestFinished(async () => {
-    pool.kill("SIGKILL");
-    await exited;
-    await coordinator.close();
-  });
-  let log = "";
-  for (const stream of [pool.stdout, pool.stderr]) stream.on("data", (text) => (log += text));
+    const env = {
+      HOME: folder,
+      TROIKA_URL: coordinator.url,
+      CONCURRENCY: "1",
+      METRICS_PORT: "0",
+      METRICS_HOST: "127.0.0.1",
+      ...variables,
+    };
+    const pool = spawn(process.execPath, [...flags, pathOf("../../../cli/main.ts"), "pool"], { env });
+    const exited = once(pool, "exit");
+    onTestFinished(async () => {
+      pool.kill("SIGKILL");
+      await exited;
+      await coordinator.close();
+    });
+    let log = "";
+    for (const stream of [pool.stdout, pool.stderr]) stream.on("data", (text) => (log += text));
 
-  await expect.poll(() => coordinator.completed.size, { timeout: 290_000 }).toBe(3);
-  for (const { task_id, public_inputs } of statements) {
-    const { proof } = coordinator.completed.get(task_id) ?? {};
-    expect(preimage.verify(proof, public_inputs, public_inputs)).toEqual({ valid: true });
-  }
-  expect(coordinator.failed.size).toBe(0);
-  const warnings = log.split("\n").filter((line) => line.includes("built-in prover"));
-  expect(warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
-  expect(log).not.toMatch(/\d{20}/);
-  const metrics = await fetch(`http://127.0.0.1:${/metrics port=(\d+)/.exec(log)?.[1]}/metrics`);
-  expect(await metrics.text()).toContain(`\ntroika_pool_prover_faults_total ${faults}\n`);
-});
+    await expect.poll(() => coordinator.completed.size, { timeout: 290_000 }).toBe(3);
+    for (const { task_id, public_inputs } of statements) {
+      const { proof } = coordinator.completed.get(task_id) ?? {};
+      expect(preimage.verify(proof, public_inputs, public_inputs)).toEqual({ valid: true });
+    }
+    expect(coordinator.failed.size).toBe(0);
+    const warnings = log.split("\n").filter((line) => line.includes("built-in prover"));
+    expect(warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
+    expect(log).not.toMatch(/\d{20}/);
+    const metrics = await fetch(`http://127.0.0.1:${/metrics port=(\d+)/.exec(log)?.[1]}/metrics`);
+    expect(await metrics.text()).toContain(`\ntroika_pool_prover_faults_total ${faults}\n`);
+  },
+);

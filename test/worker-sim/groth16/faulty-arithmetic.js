@@ -1,4 +1,5 @@
-// Preloaded into a pool. In its threads, one subtraction in the generated code becomes an addition. The self-test does not see that.
+// Preloaded into a pool to inject an arithmetic bug that the self-test misses. In the pool's threads, it
+// turns one subtraction in the generated WebAssembly into an addition.
 import { isMainThread } from "node:worker_threads";
 
 const SUBTRACT = Buffer.from([0xfd, 0xf1, 0x01]);

@@ -1,4 +1,4 @@
-// The invariants of field.ts at their extremes, against BigInt.
+// Tests field.ts at the limits of its invariants, using BigInt as the reference.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
@@ -16,7 +16,10 @@ const valueOfLimbs = (limbs: readonly number[]) =>
 const limbsIn = (doubles: Float64Array, vector: number, lane: number) =>
   range(6).map((i) => doubles[laneAt(vector, lane) + 4 * i] ?? Number.NaN);
 
-/** The weights of the factors, then the sign. One weight stands for a square. */
+/**
+ * Sums of products to test. Each product lists its factors' weights (see field.ts) and an optional sign. A
+ * single weight means a square.
+ */
 const SHAPES: [string, [weights: number[], sign?: -1][], subtrahends: number[]][] = [
   ["a heavy factor", [[[88, 1]]], []],
   ["two heavy factors", [[[11, 8]]], []],
@@ -52,7 +55,8 @@ describe.each([
 
     for (const round of range(100)) {
       for (const [address, weight] of weights) {
-        // Lane 0 has the largest limbs with one sign in each number, so that nothing in a column cancels.
+        // Lane 0 is the worst case: each number's limbs are maximal and share a sign, so nothing in a column
+        // cancels.
         const common = random.pick([1, -1]);
         for (const lane of range(4)) {
           for (const i of range(6)) {
@@ -80,7 +84,7 @@ describe.each([
     }
   });
 
-  test("any 256 bits come back as their residue, and multiples of p as limbs that are 0", () => {
+  test("any 256-bit value reduces to its residue, and multiples of p reduce to all-zero limbs", () => {
     const random = seeded(2);
     const field = new Field(p);
     const a = field.reserve();

@@ -1,4 +1,5 @@
-// How helper threads are shared between proofs. The proofs are held back, so that no test depends on the speed of a thread.
+// Tests how helper threads are shared between proofs. The proofs are paused at their first part, so that no
+// test depends on thread timing.
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
@@ -55,7 +56,7 @@ function helpersFor(cores: number): Helpers {
   return helpers;
 }
 
-test("a running proof gets the core of a job that ends", async () => {
+test("a running proof takes over the core of a job that finishes", async () => {
   const helpers = helpersFor(2);
   const other = helpers.begin();
   const proof = heldProof(helpers, key, first, 2);
@@ -81,7 +82,7 @@ test("a helper gives its core to a new job after its current part", async () => 
   expect(proof.finish()).toBe(expected[0]);
 });
 
-test("a cancelled proof ends its own helpers only, and the others' proofs stay right", async () => {
+test("canceling a proof terminates only its own helpers, and other proofs remain correct", async () => {
   const helpers = helpersFor(4);
   const [cancelled, other] = [heldProof(helpers, key, first, 2), heldProof(helpers, key, second, 2)];
   await Promise.all([cancelled.joinedBy(1), other.joinedBy(1)]);
@@ -91,7 +92,7 @@ test("a cancelled proof ends its own helpers only, and the others' proofs stay r
   expect(other.finish()).toBe(expected[1]);
 });
 
-test("a helper that dies fails its proof, which does not wait for the lost part", async () => {
+test("if a helper dies, its proof fails instead of waiting for the lost part", async () => {
   const proof = heldProof(helpersFor(2), key, first, 2);
   await proof.joinedBy(1);
   await Promise.all(Array.from(workers, (worker) => worker.terminate()));
@@ -144,7 +145,7 @@ function buffersIn(value: unknown): ArrayBufferLike[] {
   return typeof value === "object" && value !== null ? Object.values(value).flatMap(buffersIn) : [];
 }
 
-test("two proofs share no buffer but the key's, and no proof writes into the key", async () => {
+test("two proofs share only the key's buffers, and never write to them", async () => {
   const of_key = new Set(buffersIn(key));
   const contentOfKey = () =>
     Buffer.concat(Array.from(of_key, (buffer) => new Uint8Array(buffer))).toString("hex");
@@ -161,7 +162,7 @@ test("two proofs share no buffer but the key's, and no proof writes into the key
   expect(contentOfKey() === before).toBe(true);
 });
 
-test("nothing that one witness leaves in a thread's memory enters the next proof", async () => {
+test("data that one witness leaves in a thread's memory doesn't affect the next proof", async () => {
   const memories = [quotientWorkspace().doubles, groupOf(1).doubles];
   await unblindedProof(key, first, 1);
   const after_first = memories.map((doubles) => doubles.slice());

@@ -1,4 +1,5 @@
-// An invalid proof lets others test guesses at the witness, so no thread may answer with one.
+// Checks that a proving thread never returns an invalid proof, which would let others test guesses about the
+// witness.
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -49,6 +50,6 @@ test("snarkjs confirms the failure of each task once, and an interrupted confirm
   threads.forget(files.zkey);
   await expect(threads.run(job, undefined, async () => void asked.push("again"))).rejects.toThrow();
   expect(asked).toEqual(["a", "b", "again"]);
-  // Another attempt may have a right witness, for example after a calculator was repaired.
+  // A later attempt may have a valid witness, for example after a calculator has been fixed.
   expect(await threads.run({ ...job, task_files: {} })).toMatchObject({ type: "proved" });
 });

@@ -7,7 +7,7 @@ import { circuitFiles } from "../../circuits/index.ts";
 
 const { zkey } = circuitFiles("bits");
 const loaded = await loadKey(zkey, await readProvingKey(zkey));
-/** The loaded key has a little less. */
+/** Slightly more than the size of the loaded key. */
 const KEY_BYTES = 260_000;
 const msm_sizes = Object.entries({ A: 1, B: 1, C: 1, H: 1_024 });
 
@@ -15,7 +15,7 @@ function open(spare_bytes: number) {
   const memory = { spare_bytes };
   const keys = new KeyCache(() => memory.spare_bytes);
   onTestFinished(() => keys.close());
-  /** Returns the key that the proof found loaded. */
+  /** Simulates a proof. Returns the key on a cache hit, or undefined if it had to be read. */
   async function prove(path: string) {
     const use = await keys.begin(path);
     let was_read = false;
@@ -27,7 +27,7 @@ function open(spare_bytes: number) {
     keys.end(use);
     return was_read ? undefined : (key as typeof loaded);
   }
-  /** Proves with each key in turn, and returns those that were loaded already. */
+  /** Proves with each key (one letter per path), and returns the letters of the cache hits. */
   async function hits(paths: string): Promise<string> {
     let found = "";
     for (const path of paths) if (await prove(path)) found += path;
@@ -36,14 +36,14 @@ function open(spare_bytes: number) {
   return { keys, memory, prove, hits };
 }
 
-test("keys stay loaded, and the least recently used goes when a proof needs its memory", async () => {
+test("keys stay loaded, and the least recently used one is evicted when a proof needs its memory", async () => {
   const { memory, hits } = open(4 * KEY_BYTES);
   expect([await hits("abc"), await hits("abc")]).toEqual(["", "abc"]);
   memory.spare_bytes = 2 * KEY_BYTES;
   expect(await hits("cba")).toBe("cb");
 });
 
-test("a cancelled proof leaves its key loaded, and so does one of snarkjs while there is room", async () => {
+test("a key stays loaded after a canceled proof, and after a snarkjs proof if memory allows", async () => {
   const { keys, prove } = open(Infinity);
   await prove("a");
   keys.end(await keys.begin("a"));
@@ -73,14 +73,14 @@ test("proofs that start together share one load, which another takes over if the
   ]);
 });
 
-test("a key that a proof uses is not loaded a second time after its circuit was retired", async () => {
+test("a key that is in use isn't loaded a second time after its circuit is retired", async () => {
   const { keys, prove } = open(Infinity);
   await keys.load(await keys.begin("a"), async () => loaded);
   keys.forget("a");
   expect(await prove("a")).toBe(loaded);
 });
 
-test("only the MSM that would gain from a precomputation gets one, no proof waits for it, and it goes when memory is short", async () => {
+test("precomputation runs in the background, only for MSMs that benefit, and is evicted when memory is low", async () => {
   const { keys, memory, prove } = open(Infinity);
   for (let proof = 0; proof < 200; proof++)
     expect((await prove("a"))?.bases.H.precomputation).toBeUndefined();

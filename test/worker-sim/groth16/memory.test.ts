@@ -1,5 +1,5 @@
-// Real threads prove a seeded mix of tasks within a tight limit of memory. This checks the reservations, and bench/provers/memory.ts
-// checks that they cover what the process takes.
+// Proves a random mix of tasks on real threads under a tight memory limit. This file checks the reservations,
+// and bench/provers/memory.ts checks that they cover the process's actual usage.
 
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,25 +26,26 @@ const KINDS = [
   { files: mul, input: { p: 2 }, end: "invalid-input" },
 ];
 
-/** Adds up what running proofs need, without the machine's own accounts. */
+/** Sums the memory that the running proofs need, independently of `Machine`'s own accounting. */
 function needed(running: Iterable<Demand>): number {
   const demands = [...running];
   const keys = new Map(demands.map(({ built_in }) => [built_in?.zkey, built_in?.key_bytes ?? 0]));
   return [...keys.values(), ...demands.map(({ bytes }) => bytes)].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-test("every task of a mix of keys, wrong witnesses and cancellations ends, within MEMORY_GB", async () => {
+test("a mix of keys, wrong witnesses and cancellations finishes without exceeding MEMORY_GB", async () => {
   const random = new Random(Number(process.env.SEED ?? 1));
   const kinds = await Promise.all(
     KINDS.map(async (kind) => {
       const { demand } = await estimateOf(kind.files, BUILT_IN);
-      // The fixed part of a fallback would dwarf these tiny keys, so it gets the proportion of a large key.
+      // A fallback's fixed overhead would dwarf these tiny keys, so use the ratio that a large key would
+      // have.
       const fallback_bytes = 2 * needed([demand]);
       const built_in = { ...(demand.built_in ?? expect.unreachable()), fallback_bytes };
       return { ...kind, demand: { ...demand, built_in } };
     }),
   );
-  // The largest proof fits beside one small proof, but not beside two.
+  // The limit fits the largest proof together with one small proof, but not two.
   const sizes = kinds.map(({ demand }) => needed([demand]));
   const limit = Math.max(...sizes) + 1.5 * Math.min(...sizes);
   const machine = new Machine({ memory_gb: limit / 1e9 });
@@ -93,18 +94,18 @@ test("every task of a mix of keys, wrong witnesses and cancellations ends, withi
   });
   await Promise.all(slots);
   expect(Math.max(...totals)).toBeLessThanOrEqual(limit);
-  // The run had fallbacks, and proofs beside the largest one.
+  // Make sure that the run included fallbacks, and proofs that overlapped with the largest one.
   expect(totals.length).toBeGreaterThan(tasks.length);
   expect(Math.max(...totals)).toBeGreaterThan(Math.max(...sizes));
   expect([faults, machine.spare_bytes]).toEqual([[], machine.memory_bytes]);
 });
 
-test("a small container on a large host starts only the helpers that its memory holds", () => {
+test("a small container on a large host starts only as many helpers as fit in its memory", () => {
   expect(fixedBytes(2, affordableCores(1.6e9, 64))).toBeLessThan(0.8e9);
   expect([affordableCores(12.8e9, 16), affordableCores(1e6, 16)]).toEqual([16, 1]);
 });
 
-test("a key that the built-in prover does not get is estimated for snarkjs", async () => {
+test("the snarkjs memory estimate is used for keys that the built-in prover won't handle", async () => {
   for (const [zkey, built_in] of [
     [circuitFiles("mul", { protocol: "plonk", curve: "bls12381" }).zkey, true],
     [circuitFiles("mul", { protocol: "fflonk", curve: "bn128" }).zkey, true],
@@ -116,7 +117,9 @@ test("a key that the built-in prover does not get is estimated for snarkjs", asy
   }
 });
 
-/** A sparse file. Its section H comes last, and replaces the first section of that id. */
+/**
+ * Creates a sparse key file whose domain is too large. A second section H at the end overrides the original.
+ */
 function oversizedKey(): string {
   const domain = 2 * DOMAIN_MAX;
   const zkey = changedKey(mul.zkey, (section) => section("header").writeUInt32LE(domain, 80));
@@ -124,7 +127,7 @@ function oversizedKey(): string {
   return zkey;
 }
 
-test("a key beyond the limits gets a warning that names rapidsnark, unless the pool has that", async () => {
+test("an oversized key triggers a warning that suggests rapidsnark, unless the pool already has it", async () => {
   const zkey = oversizedKey();
   expect((await estimateOf({ zkey }, BUILT_IN)).warning).toMatch(/more than 2\^\d+ constraints.*rapidsnark/);
   expect((await estimateOf({ zkey }, { ...BUILT_IN, rapidsnark: true })).warning).toBeUndefined();

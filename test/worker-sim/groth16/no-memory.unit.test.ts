@@ -1,4 +1,5 @@
-// The system can refuse memory that the pool has reserved, as under `ulimit -v`. snarkjs needs more, so it must not repeat such a proof.
+// Tests allocation failures. The OS can deny memory that the pool has reserved, for example under
+// `ulimit -v`. The pool must not fall back to snarkjs in that case, because snarkjs needs even more.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { emptyWitness, readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
@@ -12,19 +13,19 @@ const header = await readProvingKey(zkey);
 const key = await loadKey(zkey, header);
 const LACKS_MEMORY = { code: "out-of-memory", fault: "machine", lacks: "memory", retryable: true };
 
-/** Each shared buffer now asks for a petabyte, so the error is V8's own. */
+/** Makes every SharedArrayBuffer request a petabyte, so that V8 throws a real allocation error. */
 function refuseMemory(): void {
   const huge = new Proxy(SharedArrayBuffer, { construct: (Real) => new Real(1e15) });
   vi.stubGlobal("SharedArrayBuffer", huge);
   onTestFinished(() => void vi.unstubAllGlobals());
 }
 
-test("a key that gets no memory is the machine's fault", async () => {
+test("an allocation failure while loading a key is blamed on the machine", async () => {
   refuseMemory();
   await expect(loadChecked(zkey, header)).rejects.toMatchObject(LACKS_MEMORY);
 });
 
-test("a proof that gets no memory is the machine's fault, and not that of its witness", async () => {
+test("an allocation failure during a proof is blamed on the machine, not the witness", async () => {
   const { link, end } = new Helpers(1).begin();
   onTestFinished(end);
   const witness = { ...header, file: emptyWitness(header), public_inputs: [] };

@@ -1,4 +1,5 @@
-// Node throws at once when the system refuses another thread, as under systemd's TasksMax or a container's limit on processes.
+// Tests the prover when no more threads can be started, as under systemd's TasksMax or a container's process
+// limit. Node's Worker constructor throws synchronously in that case.
 
 import { Worker } from "node:worker_threads";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -27,7 +28,7 @@ vi.mock("node:worker_threads", async (original) => ({
 const { zkey } = circuitFiles("bits");
 const loaded = await loadKey(zkey, await readProvingKey(zkey));
 
-test("a precomputation whose thread cannot start does not end the pool, and is tried again later", async () => {
+test("a precomputation whose thread can't start doesn't crash the pool, and is retried later", async () => {
   const unhandled = vi.fn();
   process.on("unhandledRejection", unhandled);
   onTestFinished(() => void process.off("unhandledRejection", unhandled));
@@ -43,13 +44,14 @@ test("a precomputation whose thread cannot start does not end the pool, and is t
   expect(unhandled).not.toHaveBeenCalled();
 });
 
-test("a proof whose helpers cannot start sums all parts itself", async () => {
+test("a proof whose helpers can't start does all the work itself", async () => {
   vi.mocked(Worker).mockClear();
   const witness = new Uint32Array(loaded.header.witness_size * WORDS).fill(1);
   const { link, end } = new Helpers(2).begin();
   onTestFinished(end);
   const help = helpThrough(link);
-  // This thread is also the main thread, which must see the offer while parts are left.
+  // Offer the work up front, because this is also the main thread, which must see the offer while parts
+  // remain.
   help.offer(createWork(loaded, witness, msmSizesOf(loaded, witness), 2));
   await expect.poll(() => vi.mocked(Worker).mock.calls.length, { timeout: 60_000 }).toBeGreaterThan(0);
   const { msms } = computeMsms(loaded, witness, help);

@@ -1,6 +1,7 @@
-// Makes proofs without blinding, and forces a chosen number of threads to take part.
+// Computes unblinded proofs, and forces a given number of threads to take part.
 //
-// As a program, it prints such proofs for 1, 2, 3 and 16 threads: on-threads.ts ZKEY WTNS with|without (AVX2)
+// When run as `on-threads.ts ZKEY WTNS with|without`, it prints the proofs for 1, 2, 3 and 16 threads, with
+// or without AVX2.
 
 import { setTimeout } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
@@ -23,11 +24,11 @@ import {
   type Work,
 } from "../../../worker-sim/prover/groth16/proof.ts";
 
-// Helpers end in these tests, so they need the flag of threads.ts too.
+// These tests terminate helper threads, so they need the same V8 flag that threads.ts sets.
 setFlagsFromString("--no-wasm-code-gc");
 await mclReady;
 
-/** The counters of stages.ts. */
+/** The indexes of the progress counters in stages.ts. */
 const [CLAIMED, FINISHED] = [0, 1];
 
 export function withPrecomputations(key: Groth16Key): Groth16Key {
@@ -52,7 +53,7 @@ export function heldProof(helpers: Helpers, key: Groth16Key, witness: Uint32Arra
   async function joinedBy(count: number): Promise<void> {
     while (count > 0 && claimed() < Math.min(parts, first_stage + count)) await setTimeout(1);
   }
-  /** Runs the first part, and no other. */
+  /** Runs only the first part, which was held back. */
   function release(): void {
     stages[0]?.run(0);
     Atomics.add(counters, FINISHED, 1);

@@ -21,9 +21,9 @@ import { startSnarkjs } from "../snarkjs.ts";
 import { spoiled, storeIn } from "./derived-points.ts";
 
 const [THREADS, CORES] = [3, 4];
-/** No job may take longer, even on a busy machine. */
+/** A job that takes longer than this is considered hung, even on a busy machine. */
 const HANG_MS = 180_000;
-/** Only `bits` is large enough for helpers. */
+/** The circuits to prove. Only `bits` is large enough to use helper threads. */
 const NAMES = ["mul", "nopub", "shapes", "bus", "busarr", "grid", "bits"] as const;
 const PLONK = { protocol: "plonk", curve: "bn128" } as const;
 
@@ -60,7 +60,8 @@ const { run, forget, close } = startThreads(THREADS, CORES, {
   onFault: (circuit) => failures.push(`needless fallback for ${circuit}`),
 });
 
-// The threads must set their flags of V8 before this process compiles any WebAssembly of the prover.
+// Import these late, because `startThreads` must set its V8 flags before any of the prover's WebAssembly is
+// compiled.
 const { circuitMaker } = await import("../plonk/circuits.ts");
 const { derive } = await import("../../../worker-sim/prover/groth16/derivation.ts");
 const { loadKey } = await import("../../../worker-sim/prover/groth16/key.ts");
@@ -75,7 +76,10 @@ function jobOf(name: (typeof NAMES)[number]): ThreadJob {
   return { circuit: name, task_id: "stress", input: CIRCUITS[name].input, files: circuitFiles(name) };
 }
 
-/** The threads verify each proof. This checks that the proof is for this job's own witness. */
+/**
+ * Runs a job, and checks that the proof belongs to that job's witness. The threads have already verified the
+ * proof itself.
+ */
 async function expectProof(job: ThreadJob, public_inputs: readonly string[], signal?: AbortSignal) {
   const made = await run(job, signal);
   deepEqual(made.type === "proved" && made.public_inputs, public_inputs);
@@ -134,7 +138,10 @@ async function dropKey(): Promise<void> {
   counts.dropped_keys++;
 }
 
-/** The key is dropped too, so that the pool reads the file again. */
+/**
+ * Replaces the derived points file with an intact or damaged one, or deletes it. Then evicts the key, so that
+ * the file is read again.
+ */
 async function replaceDerivedPoints(): Promise<void> {
   const kind = random.pick(["intact", "intact", "wrong", "truncated", "missing"]);
   disk.put(switching, kind === "wrong" ? spoiled(derived) : derived);
@@ -144,7 +151,7 @@ async function replaceDerivedPoints(): Promise<void> {
   forget(switching);
 }
 
-/** Each event has this many chances in a thousand. Otherwise the step is a proof. */
+/** Special events, each with its frequency per 1,000 steps. All other steps are ordinary proofs. */
 const EVENTS = [
   [4, cancel],
   [4, proveWrongWitness],
@@ -154,7 +161,10 @@ const EVENTS = [
 ] as const;
 const STEPS = EVENTS.flatMap(([chances, event]) => Array.from({ length: chances }, () => event));
 
-/** The callers pause at times, so that the pool is sometimes full and sometimes has idle cores. */
+/**
+ * Runs random steps until the trial is over. It pauses occasionally, so that the pool alternates between
+ * being full and having idle cores.
+ */
 async function call(): Promise<void> {
   while (counts.proofs < Number(flags.proofs) && failures.length === 0) {
     const watchdog = setTimeout(() => {

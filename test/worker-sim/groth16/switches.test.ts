@@ -1,5 +1,6 @@
-// When a key switches to derived points, and that nothing about them can fail a task. The first tests replay the counts of a real proof
-// against the cache of keys, because earning a derivation takes hundreds of proofs. The others prove with real threads.
+// Tests when a key switches to derived points, and that problems with those points can't fail a task. It
+// takes hundreds of proofs to trigger a derivation, so the first tests replay one real proof's statistics
+// against the key cache. The later ones prove on real threads.
 
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -38,7 +39,7 @@ const counted = computeMsms(key, witness);
 const msm_sizes = Object.entries(counted.msm_sizes);
 const costs = derivationCosts(key);
 const { on_coset, on_domain } = proofAdditions(key, msm_sizes, counted.domain_sizes);
-/** The number of proofs whose savings equal the cost of the derivation, without the start of its thread. */
+/** The number of proofs whose savings equal the cost of the derivation, excluding thread startup. */
 const BREAK_EVEN = Math.floor(costs.derive.additions / (on_coset - on_domain));
 const KEY_BYTES = [
   key.terms,
@@ -56,7 +57,7 @@ function open(disk = storeIn(folder), machine?: Machine) {
   });
   onTestFinished(() => keys.close());
   const read = vi.fn(async () => key);
-  /** Counts this many proofs, and returns whether they had derived points. */
+  /** Simulates the given number of proofs, and returns whether they used derived points. */
   async function prove(proofs = 1, domain_sizes: DomainSizes = counted.domain_sizes): Promise<boolean> {
     const use = await keys.begin(zkey);
     const loaded = (await keys.load(use, read)) ?? expect.unreachable();
@@ -102,7 +103,7 @@ test("points are derived once their savings reach their cost, and the next pool 
   await expect.poll(() => prove().then(starts), SLOW).toBe(1);
   await exit;
   await expect.poll(() => prove(), SLOW).toBe(true);
-  // The file is the one that the key alone gives, without any witness.
+  // The file must depend only on the key, and not on any witness.
   expect(readFileSync(file).equals(Buffer.concat([...encodeDerived(file, derived).content]))).toBe(true);
   const next = open(disk);
   await next.prove(2);
@@ -129,7 +130,7 @@ test("multiples are freed if their derived points were evicted while they were b
   for (let proof = 0; proof < 2_000; proof++) keys.count(zkey, [["U", 1_024]]);
   await prove(50, { U: 1_024, Q: 1_024 });
   expect(await prove(0)).toBe(false);
-  // This channel misses the collection that followed the eviction.
+  // Open the channel only now, so that it doesn't see the garbage collection triggered by the eviction.
   const collections = new BroadcastChannel("troika: collect garbage");
   onTestFinished(() => collections.close());
   const onCollect = vi.fn();
@@ -138,7 +139,7 @@ test("multiples are freed if their derived points were evicted while they were b
   await expect.poll(() => onCollect).toHaveBeenCalled();
 }, 600_000);
 
-test("derived points are evicted before their key, and return from the disk", async () => {
+test("derived points are evicted before their key, and are later reloaded from disk", async () => {
   const { keys, memory, prove, read, switches } = open(withFile());
   await expect.poll(() => prove(), SLOW).toBe(true);
   // Half of this is enough for the idle key, but not for its derived points too.
@@ -165,7 +166,7 @@ test("a key whose points keep being evicted waits longer and longer before it re
   }
 });
 
-test("that wait shrinks again while the key uses its points", async () => {
+test("the backoff for reloading points shrinks again while the key uses them", async () => {
   const { keys, memory, prove } = open(withFile());
   const proofs_per_read = Math.ceil(costs.read.additions / (on_coset - on_domain));
   for (let evictions = 0; evictions < 6; evictions++) {
@@ -187,9 +188,11 @@ test("points whose file the cache has deleted are no longer evicted first", asyn
   expect(await prove(0)).toBe(true);
 });
 
-test("points without a file outlast a shortage that evicts any other idle key", async () => {
+test("points that aren't on disk survive memory pressure that would evict an ordinary idle key", async () => {
   const { keys, memory, prove, read, switches } = open(withFullDisk());
-  /** This is what the fallback to snarkjs does after a wrong witness. */
+  /**
+   * Briefly reserves all but `spare_bytes` of the memory, as a snarkjs fallback does after a wrong witness.
+   */
   async function reserveAllBut(spare_bytes: number): Promise<void> {
     memory.spare_bytes = spare_bytes;
     keys.end(await keys.begin(undefined));
@@ -214,7 +217,7 @@ function demandOf(fallback_bytes: number): Demand {
   return { bytes: 200e6, built_in: { zkey, key_bytes: 0, fallback_bytes } };
 }
 
-test("a wrong witness neither stops a derivation nor drops points without a file", async () => {
+test("a wrong witness neither stops a derivation nor evicts points that aren't on disk", async () => {
   const machine = new Machine({ memory_gb: 1 });
   const { keys, prove, read, switches } = open(withFullDisk(), machine);
   // Together, snarkjs and one other proof would leave no memory.
@@ -263,7 +266,7 @@ test("an idle key is evicted before a derivation is stopped", async () => {
   await prove(2 * BREAK_EVEN);
   await expect.poll(starts, SLOW).toBe(1);
   const read = vi.fn(async () => ({ ...key, terms: new SharedArrayBuffer(30e6) }));
-  // The idle key fits into half of the smaller amount, but not beside the derivation.
+  // The idle key fits in half of 100 MB, but not together with the derivation.
   for (const spare_bytes of [Infinity, 100e6, Infinity]) {
     memory.spare_bytes = spare_bytes;
     const use = await keys.begin(spare_bytes === Infinity ? "idle" : undefined);
@@ -311,7 +314,7 @@ test.each<[string, (content: Buffer) => Uint8Array]>([
   expect(switches).toEqual([]);
 });
 
-test("a proof's reservation covers its buffers on the domain, and the estimate covers the derived points", async () => {
+test("a proof's reservation covers its buffers when using derived points, and the size estimate covers the points", async () => {
   const switched = { ...key, bases: { ...key.bases, ...derived } };
   const { matrix, quotient } = createWork(switched, witness, msmSizesOf(switched, witness), 1);
   const bytes = [matrix, witness, ...Object.values(quotient)].reduce(
@@ -344,7 +347,7 @@ function openThreads(points = derived) {
   return { run, prove, beforeSnarkjs, file: disk.pathOf(zkey) };
 }
 
-test("wrong points cost one more proof by the built-in prover, and are then discarded", async () => {
+test("wrong points cause one retry with the built-in prover, and are then discarded", async () => {
   const { prove, beforeSnarkjs, file } = openThreads(spoiled(derived));
   await expect.poll(prove, SLOW).toEqual(["cached", "bad points"]);
   expect(await prove()).toEqual(["cached", "bad points"]);
@@ -363,14 +366,17 @@ test("proofs with derived points are valid, and a wrong witness leaves the point
   expect([await prove(), existsSync(file)]).toEqual([["cached"], true]);
 }, 120_000);
 
-/** Returns a dispatcher whose thread only pretends to prove, and does `fail` with derived points. */
+/**
+ * Sets up a dispatcher with a fake thread, which calls `fail` whenever it is given derived points. Returns a
+ * function that runs proofs and returns the events so far.
+ */
 function failingWithPoints(fail: () => ThreadAnswer, store?: DerivedStore) {
   const events: string[] = [];
   const dispatcher = createDispatcher(
     async ({ load_key }, given) => {
       if (load_key) return { type: "loaded", key };
       if (given !== undefined && hasDerivedPoints(given)) return fail();
-      // Without the sizes of the other MSMs, no precomputation starts a thread.
+      // Leave `msm_sizes` empty, so that no precomputation thread is started.
       const sizes = { msm_sizes: [], domain_sizes: counted.domain_sizes };
       return { type: "proved", proof: {}, public_inputs: [], duration_ms: 1, ...sizes };
     },
@@ -384,7 +390,7 @@ function failingWithPoints(fail: () => ThreadAnswer, store?: DerivedStore) {
 }
 
 test.each(["prover-crashed", "out-of-memory"] as const)(
-  "%s with derived points fails no task, and keeps their file",
+  "%s with derived points neither fails the task nor deletes their file",
   async (code) => {
     const disk = withFile();
     const proveMany = failingWithPoints(() => {
@@ -397,7 +403,7 @@ test.each(["prover-crashed", "out-of-memory"] as const)(
   },
 );
 
-test("after a refused allocation, the next attempt runs without derived points even if the retry has failed", async () => {
+test("after an allocation failure, the next attempt runs without derived points, even if the retry also failed", async () => {
   let has_points = false;
   let has_memory = true;
   const dispatcher = createDispatcher(

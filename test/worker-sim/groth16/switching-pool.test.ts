@@ -1,4 +1,5 @@
-// A whole pool finds a registered key's derived points in ARTIFACTS_DIR, and reports the switch. switches.test.ts covers the rules.
+// Checks that a complete pool finds a registered key's derived points in ARTIFACTS_DIR, and reports the
+// switch. switches.test.ts covers when a key switches.
 
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync } from "node:fs";
@@ -20,7 +21,7 @@ import { writeDerived } from "./derived-points.ts";
 
 const SLOW = { timeout: 110_000 };
 
-test("a restarted pool switches to the cached points, with one log line and one count", async () => {
+test("a restarted pool switches to cached points, and logs and counts the switch once", async () => {
   const [coordinator, server] = [await startCoordinator(), await startFileServer()];
   const files = circuitFiles("bits");
   function artifact(path: string) {

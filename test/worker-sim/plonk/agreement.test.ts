@@ -1,4 +1,5 @@
-// No verifier can find wrong blinding. So these tests replace the system's random numbers, and compare whole proofs with those of snarkjs.
+// Compares entire PLONK proofs with snarkjs's, giving both provers the same random numbers. Verifying the
+// proofs wouldn't be enough, because a verifier can't detect incorrect blinding.
 
 import { randomBytes } from "node:crypto";
 import { bn254 } from "@noble/curves/bn254.js";
@@ -35,13 +36,18 @@ const keyOf = async ({ zkey }: Circuit) => loadPlonkKey(zkey, await readProvingK
 const large_key = await keyOf(large);
 const large_witness = await loadWitness(large.witness, large_key.header.witness_size);
 
-/** Each number has 512 bits, so a factor that was taken from fewer bits would differ. */
+/**
+ * Generates a 512-bit number for each blinding factor. A prover that used fewer bits would get different
+ * factors.
+ */
 function randomNumbers(seed: number): bigint[] {
   const random = seeded(seed);
   return range(FACTORS).map(() => (random.bigBelow(1n << 256n) << 256n) | random.bigBelow(1n << 256n));
 }
 
-/** Runs `prove` with these random numbers, and expects that it takes each of them. */
+/**
+ * Runs `prove` with `randomBytes` mocked to return these numbers, and asserts that it consumes all of them.
+ */
 async function withNumbers<Result>(
   numbers: readonly bigint[],
   prove: () => Result,
@@ -54,7 +60,7 @@ async function withNumbers<Result>(
   return result;
 }
 
-/** Proves in the way of a proving thread. */
+/** Runs the built-in prover as a proving thread would, with the given random numbers. */
 async function ownProof(key: PlonkKey, { witness }: Circuit, numbers: readonly bigint[]) {
   const { link, end } = new Helpers(1).begin();
   const file = await readWitness(witness, 0);
@@ -76,7 +82,7 @@ test.each<[string, Shape]>([
   ["many public signals", { gates: 64, publics: 40 }],
   ["long sums", { gates: 128, publics: 1, sums: [3, 4, 100] }],
   ["only −1 as input and coefficient", { gates: 32, publics: 2, sums: [9], element: () => r - 1n }],
-])("with the same factors, the proof for %s equals that of snarkjs", async (_, shape) => {
+])("with the same blinding factors, the proof matches snarkjs's for %s", async (_, shape) => {
   const [circuit, numbers] = [await make(shape, shape.gates), randomNumbers(shape.gates)];
   const own = await ownProof(await keyOf(circuit), circuit, numbers);
   expect(JSON.stringify(own)).toBe(JSON.stringify(await snarkjsProof(circuit, numbers)));
@@ -104,17 +110,20 @@ const { proof: expected } = await snarkjsProof(large, NUMBERS);
 const proveLarge = (key: PlonkKey, cores = 1, offer: (work: CommitmentWork) => void = () => {}) =>
   withNumbers(NUMBERS, () => provePlonk(key, large_witness, { cores: () => cores, offer }));
 
-test.each([1, 2, 16])("the proof is the same on %i cores, also with precomputed points", async (cores) => {
-  const { powers } = large_key.bases;
-  const precomputed = {
-    ...large_key,
-    bases: { powers: { ...powers, precomputation: precompute(powers, 9) } },
-  };
-  expect([await proveLarge(large_key, cores), await proveLarge(precomputed, cores)]).toEqual([
-    expected,
-    expected,
-  ]);
-});
+test.each([1, 2, 16])(
+  "the proof is the same on %i cores, with and without precomputed points",
+  async (cores) => {
+    const { powers } = large_key.bases;
+    const precomputed = {
+      ...large_key,
+      bases: { powers: { ...powers, precomputation: precompute(powers, 9) } },
+    };
+    expect([await proveLarge(large_key, cores), await proveLarge(precomputed, cores)]).toEqual([
+      expected,
+      expected,
+    ]);
+  },
+);
 
 test("a helper thread joins each round that a proof offers, and computes the same points", async () => {
   const offers: CommitmentWork[] = [];
@@ -145,7 +154,7 @@ function arraysIn(value: unknown): ArrayBufferView[] {
   return typeof value === "object" && value !== null ? Object.values(value).flatMap(arraysIn) : [];
 }
 
-test("all of a key is shared between threads, and no proof writes into it", async () => {
+test("a key is stored entirely in shared memory, and proofs never write to it", async () => {
   const key = await keyOf(large);
   const content = () => Buffer.concat(arraysIn(key).map(({ buffer }) => new Uint8Array(buffer)));
   const before = content();
@@ -154,7 +163,7 @@ test("all of a key is shared between threads, and no proof writes into it", asyn
   expect(content().equals(before)).toBe(true);
 });
 
-test("nothing that one proof leaves in a thread's memory enters the next", async () => {
+test("data that one proof leaves in a thread's memory doesn't affect the next", async () => {
   const { doubles, first_register, fft } = workspace();
   await proveLarge(large_key);
   // NaN would spread to any result that used it.

@@ -1,4 +1,5 @@
-// What the threads do with PLONK keys: blinding, the check, the fallback to snarkjs, limits, and damaged keys.
+// Tests PLONK in the proving threads: blinding, verification, the fallback to snarkjs, size limits and
+// corrupt keys.
 
 import {
   copyFileSync,
@@ -35,7 +36,7 @@ afterAll(() => threads.close());
 
 await startSnarkjs();
 const make = circuitMaker(folder, 9);
-/** It has 12 signals in its witness, and 2 additions. */
+/** A small circuit with 12 witness signals and 2 additions. */
 const small = await make({ gates: 6, publics: 1, sums: [4] }, 1);
 const large = await make({ gates: 512, publics: 1, sums: [500] }, 2);
 
@@ -43,7 +44,10 @@ type SectionOf = (name: keyof typeof PLONK_SECTION | "header") => Buffer;
 const changed = (change: (section: SectionOf) => unknown) =>
   changedSections(small.zkey, PLONK_SECTION, change);
 const jobWith = (zkey: string): ThreadJob => ({ ...small.job, task_id: zkey, files: { zkey } });
-/** Runs the code of a proving thread in this thread, because the faults of `npm run mutate` reach no other. Only snarkjs proves here. */
+/**
+ * Runs a proving thread's code in the current thread, because `npm run mutate` can't inject faults into other
+ * threads. This always proves with snarkjs.
+ */
 const inThisThread = (job: ThreadJob) => answer({ ...job, cores: 1 });
 const noSnarkjs = () => expect.unreachable("snarkjs was asked to prove");
 const flip = (bytes: Buffer, at: number) => bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
@@ -70,7 +74,7 @@ test("two proofs of one witness have no number in common", async () => {
   expect(new Set(numbers).size).toBe(2 * 24);
 });
 
-test("a wrong witness gives no proof and no number, and snarkjs confirms that once", async () => {
+test("a wrong witness fails as no-proof, leaks no values, and is confirmed by snarkjs only once", async () => {
   const beforeSnarkjs = vi.fn(async () => {});
   for (let attempt = 0; attempt < 2; attempt++) {
     const error = await threads
@@ -82,7 +86,7 @@ test("a wrong witness gives no proof and no number, and snarkjs confirms that on
   expect([beforeSnarkjs.mock.calls.length, faults]).toEqual([1, []]);
 });
 
-test("the check of the gates accepts a right witness, and rejects a wrong one, across several reads of a key", async () => {
+test("the gate check accepts a valid witness and rejects an invalid one, for a key that takes several reads", async () => {
   const check = async ({ task_files }: ThreadJob) =>
     violatedGates(
       large.zkey,
@@ -100,7 +104,7 @@ test("the built-in prover returns nothing for a wrong witness", async () => {
   expect(await proveBuiltIn(key, witness, link).finally(end)).toBeUndefined();
 });
 
-test("a wrong witness is the task's fault also without a public signal, where snarkjs would crash", async () => {
+test("a wrong witness is blamed on the task even with no public signals, where snarkjs would crash", async () => {
   const circuit = await make({ gates: 6, publics: 0 }, 3);
   await expect(threads.run(withWrongWitness(circuit))).rejects.toMatchObject({
     code: "no-proof",
@@ -111,9 +115,9 @@ test("a wrong witness is the task's fault also without a public signal, where sn
   expect(await threads.run(circuit.job)).toMatchObject({ type: "proved", public_inputs: [] });
 });
 
-test("a fault of the built-in prover is not the task's, also without a public signal", async () => {
+test("a bug in the built-in prover isn't blamed on the task, even with no public signals", async () => {
   const circuit = await make({ gates: 40, publics: 0, sums: [4, 9] }, 6);
-  // The built-in prover loads two coefficients in the wrong order, and the key's values at the gates are still right.
+  // Swap two coefficients that the built-in prover reads. The key's evaluations at the gates remain correct.
   const zkey = changedSections(circuit.zkey, PLONK_SECTION, (section) => swap(section("Ql"), 0, 32));
   const job = { ...circuit.job, files: { zkey } };
   for (let attempt = 0; attempt < 2; attempt++)
@@ -129,23 +133,23 @@ test.skipIf(process.platform !== "linux")("snarkjs leaves no file open after a w
   expect(paths.filter((path) => path.includes(circuit.job.circuit))).toEqual([]);
 });
 
-test("a fault of the built-in prover is counted, and snarkjs then keeps the key", async () => {
+test("a failure of the built-in prover is counted, and the key is proved with snarkjs from then on", async () => {
   onTestFinished(() => void faults.splice(0));
-  // The built-in prover loads two coefficients in the wrong order, and snarkjs reads the right key.
+  // The built-in prover loads a key with two swapped coefficients, which we repair before snarkjs reads it.
   const zkey = changed((section) => swap(section("Ql"), 0, 32));
   const repair = vi.fn(async () => copyFileSync(small.zkey, zkey));
   expect(await threads.run(jobWith(zkey), undefined, repair)).toMatchObject({ type: "proved" });
   expect([faults, threads.triesBuiltIn(zkey)]).toEqual([[small.job.circuit], false]);
 });
 
-test("an invalid proof of snarkjs is not delivered, and is no fault of the built-in prover", async () => {
+test("an invalid proof from snarkjs is neither delivered nor blamed on the built-in prover", async () => {
   const zkey = changed((section) => swap(section("powers"), 64, 64));
   expect(await inThisThread(jobWith(zkey))).toMatchObject({ type: "failed", code: "no-proof" });
   await expect(threads.run(jobWith(zkey))).rejects.toMatchObject({ code: "no-proof" });
   expect(faults).toEqual([]);
 });
 
-test("a cancelled proof ends, and the next one is valid", async () => {
+test("a canceled proof is aborted, and the next one is valid", async () => {
   await threads.run(large.job);
   const stop = new AbortController();
   const proving = threads.run(large.job, stop.signal);
@@ -191,7 +195,7 @@ test.each<[string, (section: SectionOf) => unknown, string]>([
   ["an erased point", (s) => s("powers").fill(0, 64, 128), "a point of its section powers is zero"],
   ["a commitment off the curve", (s) => flip(s("header"), HEADER.Qm), "Qm is not on the curve"],
   ["overlapping cosets", (s) => s("header").fill(0, HEADER.k1, HEADER.k1 + 32), "distinct cosets"],
-])("a key with %s is called damaged", async (_, change, message) => {
+])("a key with %s is reported as corrupt", async (_, change, message) => {
   expect(await inThisThread({ ...jobWith(changed(change)), load_key: true })).toMatchObject({
     type: "failed",
     code: "key-mismatch",
@@ -209,7 +213,7 @@ function keyOfSize(domain: number): string {
   return zkey;
 }
 
-test("a key beyond the limit goes to snarkjs, with its reservation and a warning", async () => {
+test("an oversized key falls back to snarkjs, with snarkjs's memory estimate and a warning", async () => {
   expect((await estimateOf({ zkey: keyOfSize(GATES_MAX) }, BUILT_IN)).demand.built_in).toBeDefined();
   const zkey = keyOfSize(2 * GATES_MAX);
   expect(await estimateOf({ zkey }, BUILT_IN)).toEqual({
@@ -221,7 +225,9 @@ test("a key beyond the limit goes to snarkjs, with its reservation and a warning
   expect(threads.triesBuiltIn(zkey)).toBe(false);
 });
 
-/** Returns the result of `run`, and the bytes of all arrays of doubles and words that it has allocated. */
+/**
+ * Returns the result of `run`, and the total size of the Float64Arrays and Uint32Arrays that it allocated.
+ */
 async function withAllocations<Result>(run: () => Result): Promise<[Awaited<Result>, number]> {
   const buffers = new Set<ArrayBufferLike>();
   for (const name of ["Float64Array", "Uint32Array"] as const) {

@@ -1,4 +1,5 @@
-// Seeded circuits of a chosen shape, with a witness and with a PLONK key that snarkjs makes.
+// Generates random circuits of a given shape from a seed, each with a witness and a PLONK key set up by
+// snarkjs.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -38,7 +39,10 @@ type Sum = ReadonlyMap<number, bigint>;
 
 const { Fr } = bn254.fields;
 const PRIVATE_INPUTS = 3;
-/** snarkjs writes a Lagrange polynomial for each public signal, which takes minutes and gigabytes for thousands of them. */
+/**
+ * The maximum number of public signals that we pass to snarkjs's setup. It writes a Lagrange polynomial for
+ * each one, which takes minutes and gigabytes when there are thousands.
+ */
 const WRITTEN_PUBLICS_MAX = 100;
 const NOTHING: Sum = new Map();
 
@@ -89,7 +93,7 @@ function r1csOf(signals: number, publics: number, constraints: readonly (readonl
 
 /** The offsets of the counts in the header section of a key. */
 export const HEADER = { signals: 72, publics: 76, domain: 80, additions: 84, gates: 88, k1: 92, Qm: 156 };
-/** snarkjs writes this section last. */
+/** The size of the header section, which snarkjs writes at the end of the file. */
 const HEADER_SECTION_BYTES = HEADER.Qm + 8 * 64 + 128;
 
 /** Makes the first signals of a key public. snarkjs can verify proofs for the result, but cannot prove with it. */
@@ -115,7 +119,7 @@ export function circuitMaker(
     if (publics <= WRITTEN_PUBLICS_MAX)
       await plonk.setup(r1csOf(values.length, publics, constraints), ptau, zkey);
     else {
-      // The constraint that a signal is 0 gets the same gate as a public signal.
+      // Constraining a signal to 0 produces the same gate as making it public.
       const zeros = range(publics).map((i) => [NOTHING, NOTHING, new Map([[i + 1, 1n]])]);
       await plonk.setup(r1csOf(values.length, 0, [...zeros, ...constraints]), ptau, zkey);
       declarePublic(zkey, publics);

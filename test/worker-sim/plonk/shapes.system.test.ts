@@ -1,4 +1,5 @@
-// Real threads prove seeded circuits of many shapes. The verifier of snarkjs and its contract judge the proofs.
+// Proves random circuits of many shapes on real threads, and checks the proofs with snarkjs's verifier and
+// its Solidity contract.
 
 import { plonk, zKey } from "snarkjs";
 import { afterAll, describe, expect, test } from "vitest";
@@ -32,7 +33,10 @@ async function prove(shape: Shape) {
 const random = seeded(SEED);
 const NO_PUBLICS: Shape = { gates: 20, publics: 0 };
 const THOUSANDS: Shape = { gates: 3_100, publics: 3_000 };
-/** The contract of snarkjs does not compile without a public signal, and is too large to deploy with thousands. */
+/**
+ * The shapes that can be verified on chain. snarkjs's contract doesn't compile with no public signals, and is
+ * too large to deploy with thousands.
+ */
 const FOR_CONTRACTS: readonly Shape[] = [
   { gates: 1_024, publics: 1 },
   { gates: 1_025, publics: 20 },
@@ -58,9 +62,9 @@ test.each([NO_PUBLICS, THOUSANDS, ...FOR_CONTRACTS, ...OTHERS])(
   },
 );
 
-describe.skipIf(!hasEvm)("in an EVM, which `npm ci --prefix test/clients/evm` installs", () => {
+describe.skipIf(!hasEvm)("in an EVM (requires `npm ci --prefix test/clients/evm`)", () => {
   test.for(FOR_CONTRACTS)(
-    "the contract accepts the proof for %j, and no other signal",
+    "the contract accepts the proof for %j, and rejects it with a modified public signal",
     async (shape, context) => {
       const evm = await startEvm();
       context.onTestFinished(evm.close);
