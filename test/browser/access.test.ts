@@ -1,4 +1,7 @@
-/** Every view, in both themes and in two widths, for people who use a keyboard, a screen reader or a telephone. */
+/**
+ * Checks that every view works with a keyboard, a screen reader and a phone, in both themes and at two
+ * widths.
+ */
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import type { AxeResults } from "axe-core";
@@ -10,7 +13,10 @@ import { press } from "./keyboard.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 const AXE = createRequire(import.meta.url).resolve("axe-core/axe.min.js");
-/** A line of the ring is marked only until the next refresh, so the page itself notes the name of its animation. */
+/**
+ * Records the animation name from inside the page, because a link in the ring is only highlighted until the
+ * next refresh.
+ */
 const NOTE_ANIMATION = `void (globalThis.notedAnimation = new Promise((resolve) => {
   new MutationObserver(() => {
     const line = document.querySelector(".ring .moved");
@@ -54,7 +60,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
   });
   afterAll(() => stage?.close());
 
-  /** Rules of WCAG 2.2 AA that the page breaks, each with the first element. */
+  /** Returns the page's WCAG 2.2 AA violations, each with the first offending element. */
   async function violations(page: Page): Promise<readonly string[]> {
     const options = { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"] };
     const found = await page.evaluate<AxeResults>(`axe.run(document, ${JSON.stringify(options)})`);
@@ -62,9 +68,9 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
   }
 
   test.for(WIDTHS.flatMap((width) => THEMES.map((theme) => [width, theme] as const)))(
-    "no view breaks a rule or scrolls sideways with %i px in %s colours",
+    "no view has violations or scrolls horizontally at %i px in the %s theme",
     async ([width, colorScheme]) => {
-      // The policy of the page forbids the script that axe adds.
+      // The page's Content Security Policy would block the script that axe injects.
       const { page, faults } = await visit(stage.browser, stage.cluster.url, {
         viewport: { width, height: 800 },
         colorScheme,
@@ -90,7 +96,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
     },
   );
 
-  test("with reduced motion, a commit moves nothing on the page", async () => {
+  test("a commit triggers no animation when reduced motion is on", async () => {
     const animation = async (reducedMotion: "reduce" | "no-preference") => {
       const { page, faults } = await visit(stage.browser, stage.cluster.url, { reducedMotion });
       await page.goto("/dashboard");
@@ -106,7 +112,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard is accessible", (
     expect(await animation("reduce")).toBe("none");
   });
 
-  test("shortcuts with single keys can be turned off", async () => {
+  test("single-key shortcuts can be turned off", async () => {
     const { page, faults } = await visit(stage.browser, stage.cluster.url);
     await page.goto("/dashboard");
     await page.locator(".ring").first().waitFor();

@@ -1,4 +1,6 @@
-/** A run of named tasks, whose only prover ends task after task with a final error. */
+/**
+ * Tests the dashboard for a run of named tasks whose only prover keeps failing with a non-retryable error.
+ */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
@@ -57,7 +59,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
     expect(seen.faults).toEqual([]);
   });
 
-  test("the headline names the trouble that holds up the most tasks, and the failures have names", async () => {
+  test("the headline reports the problem that blocks the most tasks, and failed tasks are listed by name", async () => {
     await page.goto("/dashboard");
     await page.getByRole("heading", { name: "7 tasks are waiting for a repair" }).waitFor();
     const items = page.locator(".attention li");
@@ -66,11 +68,14 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
     await page.locator(".being-proved").getByText("block-14.bin").waitFor();
   });
 
-  test.for(["circuits", "tasks?tag=night"])("#/%s has the error, and no time left", async (view) => {
-    await page.goto(`/dashboard#/${view}`);
-    await page.getByText(`waiting for a worker to be fixed: ${ERROR}`).waitFor();
-    expect(await page.locator("main").textContent()).not.toMatch(/about .* left/);
-  });
+  test.for(["circuits", "tasks?tag=night"])(
+    "#/%s shows the error instead of a time estimate",
+    async (view) => {
+      await page.goto(`/dashboard#/${view}`);
+      await page.getByText(`waiting for a worker to be fixed: ${ERROR}`).waitFor();
+      expect(await page.locator("main").textContent()).not.toMatch(/about .* left/);
+    },
+  );
 
   test("on a phone, a circuit's error uses the full width", async () => {
     const viewport = page.viewportSize();
@@ -81,7 +86,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a run with a b
     expect(box?.width).toBeGreaterThan(300);
   });
 
-  test("the pool and the worker of its command are failing", async () => {
+  test("both the pool and its command worker are shown as failing", async () => {
     await page.goto("/dashboard#/provers");
     await page.getByText("10 of these tasks failed permanently").waitFor();
     expect(await page.locator("tbody .status").allInnerTexts()).toEqual(["Failing", "Active", "Failing"]);

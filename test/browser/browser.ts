@@ -1,10 +1,15 @@
-/** Debian's Chromium, and pages that report everything that a page of Troika must never do. */
+/**
+ * Launches Debian's Chromium, and opens pages that record errors, console output and cross-origin requests.
+ */
 import { existsSync } from "node:fs";
 import { type Browser, type BrowserContextOptions, chromium, type Page, type Request } from "playwright-core";
 
 const CHROMIUM = process.env.CHROMIUM ?? "/usr/bin/chromium";
 
-/** Why there is no browser; undefined if there is one. With `CI` set, a missing browser is an error. */
+/**
+ * Returns installation advice if Chromium is missing, or undefined if it is installed. If `CI` is set, throws
+ * the advice instead.
+ */
 export function browserMissing(): string | undefined {
   if (existsSync(CHROMIUM)) return undefined;
   const how = `There is no ${CHROMIUM}: run "apt-get install chromium", or name another one in CHROMIUM.`;
@@ -16,7 +21,7 @@ export function launchBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath: CHROMIUM, args: ["--no-sandbox"] });
 }
 
-/** The browser itself notes these in the console, also when the page handles the response. */
+/** The browser logs these messages to the console even if the page handles the failed request. */
 const STATUS_NOTE = /^Failed to load resource: (the server responded with a status of [45]\d\d|net::ERR_)/;
 
 export interface Visit {
@@ -25,11 +30,11 @@ export interface Visit {
   readonly faults: readonly string[];
   /** Method and path of each request to the API. */
   readonly requests: readonly string[];
-  /** Requests without a complete response, except event streams. */
+  /** The requests still in flight, excluding event streams. */
   readonly pending: ReadonlySet<Request>;
 }
 
-/** Opens a page without an address. */
+/** Opens a blank page in a new browser context, and starts recording its requests and faults. */
 export async function visit(
   browser: Browser,
   origin: string,
@@ -45,7 +50,7 @@ export async function visit(
   const requests: string[] = [];
   const pending = new Set<Request>();
   page.on("pageerror", ({ message }) => faults.push(`error: ${message}`));
-  // A violation of the content policy is an error in the console.
+  // Content Security Policy violations show up as console errors.
   page.on("console", (message) => {
     if (!STATUS_NOTE.test(message.text())) faults.push(`console: ${message.text()}`);
   });

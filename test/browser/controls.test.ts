@@ -1,4 +1,7 @@
-/** What an operator does on the page: pause circuits, require labels, find and delete tasks. */
+/**
+ * Tests operator actions in the dashboard: pausing circuits, requiring labels, and finding and deleting
+ * tasks.
+ */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -7,7 +10,7 @@ import { browserMissing, type Visit } from "./browser.ts";
 import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
 
-describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard", () => {
+describe.skipIf(browserMissing() !== undefined)("dashboard controls", () => {
   let stage: Stage;
   let client: Client;
   let seen: Visit;
@@ -48,7 +51,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await client.tasks.cancel(task_id);
   });
 
-  test("a circuit is paused and resumed, and its task, the overview and the log say so", async () => {
+  test("pausing and resuming a circuit is reflected in its task, the overview and the log", async () => {
     await connect("one", "noop");
     const task_id = await submit("paused");
     await page.goto("/dashboard#/circuits");
@@ -70,7 +73,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.locator(".log", { hasText: /noop was resumed.*noop was paused/ }).waitFor();
   });
 
-  test("a circuit has a page with its warnings, which the list only counts", async () => {
+  test("the circuit list counts warnings, and the circuit's page shows them", async () => {
     await client.circuits.put("blocks", { system: "risc0", image_id: `0x${"ab".repeat(32)}` });
     await page.goto("/dashboard#/circuits");
     expect(await page.locator("[data-circuit=blocks]").textContent()).toMatch(/RISC Zero, \d caveatsActive/);
@@ -78,7 +81,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     expect(await page.locator(".caution").textContent()).toMatch(/3\.1 fixes/);
   });
 
-  test("rows show tags, and a searched tag has a page with the progress of its run", async () => {
+  test("rows show tags, and searching for a tag shows the run's progress", async () => {
     const ids = [];
     for (const n of [21000006, 21000007, 21000008])
       ids.push(await submit(`block ${n}`, { tags: ["night <run>", `${n}`], priority: 3, delay_ms: 600_000 }));
@@ -138,7 +141,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await note.waitFor({ state: "detached" });
   });
 
-  test("the timeline does not count a machine's failure, and the chart has the task that fails", async () => {
+  test("the timeline doesn't count a machine failure as an attempt, and the chart shows the failed task", async () => {
     await connect("one", "noop");
     await connect("two", "noop");
     const task_id = await submit("fails", { max_attempts: 1 });
@@ -183,11 +186,11 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.getByRole("heading", { name: "c0ffee123456" }).waitFor();
   });
 
-  test("the search finds a task by its name, also beyond the first pages, and a long name fits a phone", async () => {
+  test("the search finds a task by name beyond the first pages, and a long name fits on a phone", async () => {
     const [name, uuid] = [`Order 7: <b>${"W".repeat(88)}`, crypto.randomUUID()];
     const [long, ordered] = [await submit("long", { name }), await submit("order", { name: uuid })];
     await submit("other", { name: "Order 7" });
-    // Each search must pass seven empty pages, as in a long history.
+    // Simulate a long history by returning seven empty pages for each search.
     await page.route(/\/api\/v1\/tasks\?.*name=/, async (route) => {
       const url = new URL(route.request().url());
       const passed = Number(url.searchParams.get("cursor") ?? 1e9) - 1e9;
@@ -218,7 +221,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       expect((await page.locator(part).boundingBox())?.height).toBeLessThan(150);
   });
 
-  test("ended tasks are deleted alone, by selection and by filter, and open ones stay", async () => {
+  test("finished tasks can be deleted individually, by selection or by filter, but unfinished ones can't", async () => {
     const [open, ...ended] = await Promise.all([..."abcde"].map((data) => submit(data, { tags: ["old"] })));
     await Promise.all(ended.map((task_id) => client.tasks.cancel(task_id)));
     await page.goto(`/dashboard#/tasks/${ended[0]}`);
@@ -250,7 +253,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
       .waitFor();
   });
 
-  test("a worker is removed, and the page takes the empty answer as a success", async () => {
+  test("removing a worker treats the empty response as success", async () => {
     await connect("spare", "range");
     await page.goto("/dashboard#/provers/spare");
     await click("Remove");
@@ -258,7 +261,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     await page.getByText("spare was removed").waitFor();
   });
 
-  test("a machine is one row with its workers below it, and is removed as one", async () => {
+  test("a machine's workers are grouped under one row and removed together", async () => {
     const pool_id = "gpu-2";
     await connect(pool_id, "range", { pool_id, host: "rack-7" });
     await connect("gpu-2.blocks", "semaphore", { pool_id, gpu_devices: "0,1" });
@@ -273,7 +276,7 @@ describe.skipIf(browserMissing() !== undefined)("the controls of the dashboard",
     expect(items.filter(({ worker_id }) => worker_id.startsWith(pool_id))).toEqual([]);
   });
 
-  test("the overview loads no other view, and one that cannot be loaded offers a reload", async () => {
+  test("other views load lazily, and offer a reload if loading fails", async () => {
     await page.goto("/dashboard");
     await page.locator(".ring").waitFor();
     expect(seen.requests.filter((request) => /later|verify/.test(request))).toEqual([]);

@@ -1,4 +1,4 @@
-/** A leader that is stopped from the page, while real proofs are being computed. */
+/** Stops the leader from the dashboard while a pool is computing real proofs. */
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
@@ -9,7 +9,7 @@ import { browserMissing, type Visit, visit } from "./browser.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 const PROOF_MS_MAX = 60_000;
-/** More than the pool has slots, so that at any time a proof is under way. */
+/** Exceeds the pool's slots, so that a proof is always in progress. */
 const TASKS = 5;
 
 describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard", () => {
@@ -18,7 +18,10 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
   let page: Page;
   let tasks: readonly string[];
   let stopped: string;
-  /** The pool's results are held back until then, so that they cannot all arrive before the page stops the leader. */
+  /**
+   * The pool's results are held until this resolves, so that they can't all arrive before the page stops the
+   * leader.
+   */
   const failed_over = Promise.withResolvers<void>();
 
   beforeAll(async () => {
@@ -37,7 +40,7 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
     return (await stage.cluster.json<Overview>("/api/v1/overview")).body;
   }
 
-  test("the page names the leader that the replicas have elected, with its term", async () => {
+  test("the page shows the newly elected leader and its term", async () => {
     onTestFinished(() => failed_over.resolve());
     const { cluster } = stage;
     stopped = await leaderOf(cluster);
@@ -90,7 +93,7 @@ describe.skipIf(browserMissing() !== undefined)("a failover from the dashboard",
     expect(await page.locator(".timeline").getByText("Attempt 2").count()).toBe(0);
   });
 
-  test("after a reload, the page can start the stopped replica, and all three take part again", async () => {
+  test("after a reload, the page can start the stopped replica, which rejoins the cluster", async () => {
     await page.goto("/dashboard#/cluster");
     await page.reload();
     const row = page.getByRole("row", { name: stopped });

@@ -2,7 +2,10 @@ import { expect, onTestFinished } from "vitest";
 import { type Visit, visit } from "./browser.ts";
 import type { Stage } from "./stage.ts";
 
-/** A page that closes with the test, and fails it if it has reported a fault. */
+/**
+ * Opens a page for the current test. When the test finishes, closes the page and fails if it recorded any
+ * faults.
+ */
 export async function faultlessVisit({ browser, cluster }: Stage): Promise<Visit> {
   const seen = await visit(browser, cluster.url);
   onTestFinished(async () => {

@@ -1,4 +1,4 @@
-/** The other browser tests are worth something only if {@link visit} notices what a page must never do. */
+/** Checks that {@link visit} detects a misbehaving page, because the other browser tests rely on that. */
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser } from "playwright-core";
@@ -6,10 +6,10 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { browserMissing, launchBrowser, visit } from "./browser.ts";
 
 const HTML = { "content-type": "text/html" };
-/** Like that of the dashboard, which `test/router` checks. */
+/** Resembles the dashboard's real policy, which is tested in `test/router`. */
 const POLICY = "default-src 'none'; script-src 'self'; img-src data:; connect-src *";
 
-describe.skipIf(browserMissing() !== undefined)("a page that does what it must not", () => {
+describe.skipIf(browserMissing() !== undefined)("a page under test", () => {
   let server: Server;
   let browser: Browser;
   let origin: string;

@@ -1,4 +1,4 @@
-/** The list of files on the page. */
+/** Tests the dashboard's file list. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { browserMissing } from "./browser.ts";
@@ -12,7 +12,7 @@ describe.skipIf(browserMissing() !== undefined)("the files on the dashboard", ()
   });
   afterAll(() => stage?.close());
 
-  test("an unused file is deleted, one in use leads to its task, and the page fits narrow screens", async () => {
+  test("an unused file can be deleted, a used one links to its task, and the page fits narrow screens", async () => {
     const { files, circuits, tasks } = createClient({ url: stage.cluster.url });
     await circuits.put("job", { system: "external" });
     const used = await files.upload(new Uint8Array(5));

@@ -1,4 +1,4 @@
-/** The plots show what the replicas have counted, so no failure and no restart changes their sum. */
+/** The charts use counts that the replicas keep, so their totals must survive failures and restarts. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
 import { noop } from "../../src/proofs/noop/circuit.ts";
@@ -27,7 +27,7 @@ describe.skipIf(browserMissing() !== undefined)("the history on the dashboard", 
   });
   afterAll(() => stage?.close());
 
-  /** Opens the page anew: after a restart the cluster has another port. */
+  /** Checks the total in a new page, because the cluster's port changes when it restarts. */
   async function expectTheSum(): Promise<void> {
     const { page, faults } = await visit(stage.browser, stage.cluster.url);
     await page.goto("/dashboard");
@@ -36,9 +36,9 @@ describe.skipIf(browserMissing() !== undefined)("the history on the dashboard", 
     await page.context().close();
   }
 
-  test("the sum is that of the proved tasks", () => expectTheSum());
+  test("the total equals the number of proved tasks", () => expectTheSum());
 
-  test("it is the same after the leader was stopped", async () => {
+  test("the total is unchanged after the leader stops", async () => {
     const leader = await leaderOf(stage.cluster);
     await stage.cluster.fault(leader, "stop");
     await ready(stage.cluster);
@@ -46,13 +46,13 @@ describe.skipIf(browserMissing() !== undefined)("the history on the dashboard", 
     await stage.cluster.fault(leader, "start");
   });
 
-  test("it is the same after a restart of all processes", async () => {
+  test("the total is unchanged after all processes restart", async () => {
     await stage.cluster.restart();
     await ready(stage.cluster);
     await expectTheSum();
   });
 
-  test("it is the same while the cluster is idle", async () => {
+  test("the total is unchanged while the cluster is idle", async () => {
     await eventually("the cluster is idle", async () => {
       const { body } = await stage.cluster.json<Overview>("/api/v1/overview");
       return body.asleep;

@@ -33,7 +33,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
 
   const wakeUps = (): number => stage.cluster.logs.filter((line) => line.includes("raft: woken")).length;
 
-  /** Advances the clock of the page, in steps that are shorter than the time limit of a request. */
+  /** Advances the page's clock in steps shorter than the request timeout. */
   async function pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += STEP_MS) {
       await page.clock.runFor(STEP_MS);
@@ -60,12 +60,12 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
     const wokenBefore = wakeUps();
     await pass(FIVE_MINUTES);
     expect(wakeUps()).toBe(wokenBefore);
-    // After 30 s, 60 s, 120 s …
+    // Polling backs off: 30 s, 60 s, 120 s, and so on.
     expect(seen.requests.slice(before).length).toBeLessThanOrEqual(5);
     expect(await overview()).toMatchObject({ asleep: true, term, applied_index });
   });
 
-  test("a hidden page asks nothing, and looks again when it is shown", async () => {
+  test("a hidden page stops polling, and resumes when it becomes visible", async () => {
     const show = (hidden: boolean) =>
       page.evaluate(`
         Object.defineProperty(document, "hidden", { value: ${hidden}, configurable: true });
@@ -108,7 +108,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of an idle cluste
 
   test("a task that is submitted from the page wakes the cluster", async () => {
     await eventually("the cluster is idle", async () => (await overview()).asleep);
-    // A new page, because an open one may not have noticed that yet.
+    // Load a new page, because the open one may not have noticed yet that the cluster is idle.
     await page.goto("about:blank");
     await page.goto("/dashboard#/submit/merkle");
     await page.getByRole("button", { name: "Fill in an example" }).click();

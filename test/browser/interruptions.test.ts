@@ -1,4 +1,7 @@
-/** The dashboard and `troika watch` say why a task that stopping pools keep interrupting has lost its place. */
+/**
+ * When pool shutdowns keep interrupting a task, the dashboard and `troika watch` explain why it lost its
+ * place in the queue.
+ */
 import { execFile } from "node:child_process";
 import { expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
@@ -8,41 +11,44 @@ import { openStage } from "./stage.ts";
 
 const WHY = /back of the queue, because pool shutdowns interrupted it 10 times/;
 
-test.skipIf(browserMissing() !== undefined)("a task says why it went to the end of the queue", async () => {
-  // The provers of this test send no heartbeats.
-  const stage = await openStage({ variables: { BENCH: "on", LEASE_MS: "3600000" } });
-  onTestFinished(() => stage.close());
-  const { url } = stage.cluster;
-  const client = createClient({ url });
-  const circuits = [await client.circuits.get("noop")];
-  const { task_id } = await client.tasks.submit("noop", { data: "evicts" });
-  await client.tasks.submit("noop", { data: "next" });
-  async function take(worker_id: string) {
-    await client.workers.register({ worker_id, boot_id: "boot", max_concurrent_tasks: 1, circuits });
-    return (await client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 0 }))[0];
-  }
-  for (let nth = 0; nth < 10; nth++) {
-    const worker_id = `spot-${nth}`;
-    const lease = await take(worker_id);
-    expect(lease?.task_id).toBe(task_id);
-    await client.workers.drain(worker_id);
-    await client.workers.release(lease?.lease_id ?? "", { worker_id });
-  }
-  expect(await take("steady")).toMatchObject({ input: { data: "next" } });
+test.skipIf(browserMissing() !== undefined)(
+  "the dashboard and `troika watch` explain why a task moved to the back of the queue",
+  async () => {
+    // The provers of this test send no heartbeats.
+    const stage = await openStage({ variables: { BENCH: "on", LEASE_MS: "3600000" } });
+    onTestFinished(() => stage.close());
+    const { url } = stage.cluster;
+    const client = createClient({ url });
+    const circuits = [await client.circuits.get("noop")];
+    const { task_id } = await client.tasks.submit("noop", { data: "evicts" });
+    await client.tasks.submit("noop", { data: "next" });
+    async function take(worker_id: string) {
+      await client.workers.register({ worker_id, boot_id: "boot", max_concurrent_tasks: 1, circuits });
+      return (await client.workers.pull(worker_id, { boot_id: "boot", max: 1, wait: 0 }))[0];
+    }
+    for (let nth = 0; nth < 10; nth++) {
+      const worker_id = `spot-${nth}`;
+      const lease = await take(worker_id);
+      expect(lease?.task_id).toBe(task_id);
+      await client.workers.drain(worker_id);
+      await client.workers.release(lease?.lease_id ?? "", { worker_id });
+    }
+    expect(await take("steady")).toMatchObject({ input: { data: "next" } });
 
-  const { page } = await faultlessVisit(stage);
-  await page.goto("/dashboard#/tasks");
-  await page
-    .locator("[data-task]", { hasText: "moved back after 10 interruptions" })
-    .getByTitle(task_id)
-    .click();
-  await page.getByText(WHY).waitFor();
+    const { page } = await faultlessVisit(stage);
+    await page.goto("/dashboard#/tasks");
+    await page
+      .locator("[data-task]", { hasText: "moved back after 10 interruptions" })
+      .getByTitle(task_id)
+      .click();
+    await page.getByText(WHY).waitFor();
 
-  const watch = execFile(process.execPath, ["cli/troika.js", "watch", task_id, "--url", url]);
-  onTestFinished(() => void watch.kill());
-  let output = "";
-  watch.stdout?.on("data", (text) => {
-    output += text;
-  });
-  await expect.poll(() => output, { timeout: 30_000 }).toMatch(WHY);
-});
+    const watch = execFile(process.execPath, ["cli/troika.js", "watch", task_id, "--url", url]);
+    onTestFinished(() => void watch.kill());
+    let output = "";
+    watch.stdout?.on("data", (text) => {
+      output += text;
+    });
+    await expect.poll(() => output, { timeout: 30_000 }).toMatch(WHY);
+  },
+);

@@ -1,7 +1,7 @@
-/** Uses a page with the keyboard alone. */
+/** Helpers for navigating a page with only the keyboard. */
 import type { Page } from "playwright-core";
 
-/** More than any view has before its content. */
+/** Exceeds the number of tab stops before the content of any view. */
 const TABS_MAX = 80;
 
 export async function press(page: Page, ...keys: readonly string[]): Promise<void> {

@@ -1,4 +1,7 @@
-/** From the first look at the page to a proof that the browser itself has verified, on a cluster with a real prover. */
+/**
+ * Tests the main user flow with a real prover, from opening the dashboard to verifying a proof in the
+ * browser.
+ */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { CircuitAnswer } from "../../src/api/circuits.ts";
@@ -15,7 +18,7 @@ const CIRCUITS = ["merkle", "semaphore", "credential", "range", "preimage"] as c
 describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", () => {
   let stage: Stage;
   let page: Page;
-  /** Tasks that the tests have had proved, by circuit. */
+  /** Maps each circuit to the ID of the task that an earlier test proved. */
   const proved = new Map<string, string>();
 
   beforeAll(async () => {
@@ -26,7 +29,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     ({ page } = await faultlessVisit(stage));
   });
 
-  /** Waits for the proof of the task that was submitted, and returns the id of the task. */
+  /** Waits for the submitted task to complete, and returns its ID. */
   async function completed(): Promise<string> {
     await page.waitForURL(/#\/tasks\/[0-9a-f-]{36}$/);
     await page.locator(".task-header .status", { hasText: "Completed" }).waitFor({ timeout: PROOF_MS_MAX });
@@ -41,7 +44,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
   const valid = () => page.locator(".checks .done", { hasText: /^Valid/ });
   const notValid = () => page.locator(".checks .failed", { hasText: /^Not valid/ });
 
-  test("a browser at / sees the dashboard, a program gets JSON", async () => {
+  test("/ serves the dashboard to browsers and JSON to other clients", async () => {
     await page.goto("/");
     expect(new URL(page.url()).pathname).toBe("/dashboard");
     await page.getByRole("heading", { name: "Healthy" }).waitFor();
@@ -58,7 +61,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
   });
 
   test.for(CIRCUITS)(
-    "the form of %s leads from its example to a proof, without a reload",
+    "submitting the %s form's example shows a proof without a reload",
     { timeout: 2 * PROOF_MS_MAX },
     async (circuit) => {
       await page.goto(`/dashboard#/submit/${circuit}`);
@@ -75,7 +78,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     },
   );
 
-  test("the list of provers says how many tasks a worker has completed, and leads to them", async () => {
+  test("the worker list counts a worker's completed tasks and links to them", async () => {
     await page.goto("/dashboard#/provers");
     await page.getByRole("row", { name: "pool-a" }).getByText(`${proved.size} completed`).click();
     await page.waitForURL(/#\/tasks/);
@@ -83,7 +86,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     await expect.poll(() => shown.count()).toBe(proved.size);
   });
 
-  test("the browser verifies the proof without the server, and refuses a forged one", async () => {
+  test("the browser verifies a proof offline, and rejects a forged one", async () => {
     await openProved("merkle");
     await page.waitForLoadState("networkidle");
     await page.context().setOffline(true);
@@ -93,10 +96,10 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard with a worker", (
     await notValid().filter({ hasText: "the pairing equation does not hold" }).waitFor();
   });
 
-  test("the proof of another task is valid, but the page says that it was made for a different one", async () => {
+  test("another task's valid proof is flagged as a mismatch", async () => {
     const [own = "", other = ""] = ["merkle", "range"].map((circuit) => proved.get(circuit));
     const { proof, public_inputs, circuit } = await taskOf(stage.cluster, other);
-    // A server that answers with the proof of another task.
+    // Simulate a server that returns another task's proof.
     await page.route(`**/api/v1/tasks/${own}?*`, async (route) => {
       const response = await route.fetch();
       const task = (await response.json()) as TaskAnswer;

@@ -1,4 +1,7 @@
-/** The page is most useful when the cluster is worst: without a majority it still reads, says so, and recovers by itself. */
+/**
+ * The dashboard matters most during an outage. Without a quorum it must still show data, report the problem
+ * and recover automatically.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import type { Overview } from "../../src/api/overview.ts";
 import { settled } from "../cluster/harness.ts";
@@ -7,7 +10,7 @@ import { browserMissing, type Visit, visit } from "./browser.ts";
 import { offeredChanges } from "./offers.ts";
 import { openStage, type Stage } from "./stage.ts";
 
-describe.skipIf(browserMissing() !== undefined)("the dashboard without a majority", () => {
+describe.skipIf(browserMissing() !== undefined)("the dashboard without a quorum", () => {
   let stage: Stage;
   let seen: Visit;
   let task_id: string;
@@ -17,14 +20,14 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a majorit
     const { cluster } = stage;
     task_id = await submitTask(cluster);
     await new TestProver(cluster, "prover-1").register({ circuits: [] });
-    // The replica that goes on alone must have applied both.
+    // Make sure that the surviving replica has applied both writes.
     await settled(cluster);
     seen = await visit(stage.browser, cluster.url);
   });
   afterAll(() => stage?.close());
   afterEach(() => expect(seen.faults).toEqual([]));
 
-  test("with two of three replicas stopped, it shows what the third one knows, and offers no change", async () => {
+  test("shows a read-only view of the last replica's state when two of three are stopped", async () => {
     const { cluster } = stage;
     await cluster.fault("coordinator-1", "stop");
     await cluster.fault("coordinator-3", "stop");
@@ -48,17 +51,17 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard without a majorit
     await page.locator(".timeline").getByText("on 1 replica; 2 do not respond").waitFor();
   });
 
-  test("it recovers without a reload when one of them is started", async () => {
+  test("recovers without a reload when a second replica starts", async () => {
     await seen.page.getByRole("link", { name: "Overview", exact: true }).click();
     await stage.cluster.fault("coordinator-1", "start");
     await seen.page.getByRole("heading", { name: "cannot tolerate another failure" }).waitFor();
-    // The same check finds them now.
+    // The check that found no actions in the previous test must find them now.
     expect(await offeredChanges(seen.page, `tasks/${task_id}`)).toEqual(
       expect.arrayContaining(["provers: Drain", "submit/merkle: Prove", `tasks/${task_id}: Cancel`]),
     );
   });
 
-  test("with all replicas stopped there is still a page", async () => {
+  test("still loads when all replicas are stopped", async () => {
     for (const replica of ["coordinator-1", "coordinator-2"]) await stage.cluster.fault(replica, "stop");
     await seen.page.reload();
     await seen.page.getByText("0 of 3 replicas are responding").first().waitFor();

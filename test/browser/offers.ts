@@ -1,4 +1,4 @@
-/** Which changes a page offers. */
+/** Finds the dashboard's enabled buttons that modify the cluster. */
 import type { Page } from "playwright-core";
 
 const VIEWS = ["", "tasks", "circuits", "provers", "cluster", "log", "submit/merkle"] as const;
@@ -6,16 +6,16 @@ const VIEWS = ["", "tasks", "circuits", "provers", "cluster", "log", "submit/mer
 const CHANGES =
   /^(prove|cancel|delete|pause|resume|retry|start now|drain|remove|stop the leader|transfer leadership|write a checkpoint)/i;
 
-/** The changes that can be chosen, on every view and on those of a task and a worker. */
+/** Lists the enabled buttons that modify the cluster, across the standard views and those in `more`. */
 export async function offeredChanges(page: Page, ...more: readonly string[]): Promise<readonly string[]> {
   const offered: string[] = [];
   for (const view of [...VIEWS, ...more]) {
-    // A new page, so that nothing of the view before is left.
+    // Start from a blank page, so that nothing remains of the previous view.
     await page.goto("about:blank");
     const role = page.waitForResponse((response) => response.url().endsWith("/api/v1/session"));
     await page.goto(`/dashboard#/${view}`);
     await page.locator("main :is(table, form, .facts, .timeline, .replica-list)").first().waitFor();
-    // Without the role, the page offers nothing yet.
+    // The page enables no actions until it knows the session's role.
     await (await role).finished();
     await page.evaluate("new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)))");
     const names = await page.locator("main button:enabled").allInnerTexts();

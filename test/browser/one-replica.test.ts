@@ -6,7 +6,7 @@ import { faultlessVisit } from "./faultless-visit.ts";
 import { openStage, type Stage } from "./stage.ts";
 
 test.skipIf(browserMissing() !== undefined)(
-  "before the first task, the overview shows warnings beside its offer",
+  "before the first task, the overview shows warnings alongside the Try it section",
   async ({ onTestFinished }) => {
     const stage = await openStage({ variables: { REPLICAS: "1" } });
     onTestFinished(() => stage.close());
@@ -19,7 +19,7 @@ test.skipIf(browserMissing() !== undefined)(
   },
 );
 
-describe.skipIf(browserMissing() !== undefined)("the dashboard of one replica", () => {
+describe.skipIf(browserMissing() !== undefined)("the dashboard of a single-replica cluster", () => {
   let stage: Stage;
   let task_id: string;
   beforeAll(async () => {
@@ -28,7 +28,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of one replica", 
   });
   afterAll(() => stage?.close());
 
-  test("a task says once that it has no worker, and no page offers another leader", async () => {
+  test("a task's page mentions the missing worker only once, and no page offers a leadership transfer", async () => {
     const { page } = await faultlessVisit(stage);
     await page.goto(`/dashboard#/tasks/${task_id}`);
     await page.getByRole("link", { name: "Connect a worker", exact: true }).waitFor();

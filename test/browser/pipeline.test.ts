@@ -1,4 +1,4 @@
-/** The picture of a pipeline on a task's page, with 7 and with 1,000 tasks. */
+/** Tests the pipeline diagram on a task's page, with 7 and with 1,000 tasks. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Client, createClient } from "../../src/client/index.ts";
@@ -105,7 +105,7 @@ describe.skipIf(browserMissing() !== undefined)("a pipeline on the dashboard", (
     await client.tasks.bulk({ action: "cancel", filter: { circuit: "block-range" } });
   });
 
-  test("a thousand tasks fold into levels with counts, which the keyboard unfolds", async () => {
+  test("a thousand tasks collapse into levels with counts, which can be expanded by keyboard", async () => {
     const { root } = await tree(750, 4);
     await page.goto(`/dashboard#/tasks/${root}`);
     const first = page.locator(".folded").first();

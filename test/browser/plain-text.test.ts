@@ -4,7 +4,7 @@ import { browserMissing, visit } from "./browser.ts";
 import { openStage } from "./stage.ts";
 
 test.skipIf(browserMissing() !== undefined)(
-  "a prover's error keeps its lines and loses its controls",
+  "a prover's error is shown with line breaks but without control characters",
   async () => {
     const stage = await openStage({ variables: { REPLICAS: "1", BENCH: "on" } });
     onTestFinished(() => stage.close());

@@ -31,7 +31,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     result: { proof: unknown; public_inputs?: unknown },
   ): Promise<void> {
     const lease = await leaseOf(client, circuit, ["files", ...systemCapabilities]);
-    // By the prover's clock, the proof took longer than the whole attempt.
+    // The prover reports a duration that is longer than the entire attempt.
     await client.workers.complete(lease?.lease_id ?? "", {
       worker_id: circuit,
       duration_ms: 600_000,
@@ -40,7 +40,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.goto(`/dashboard#/tasks/${lease?.task_id}`);
   }
 
-  test.for(SCHEMES)("the browser verifies $protocol on $curve, and refuses a forgery", async (scheme) => {
+  test.for(SCHEMES)("the browser verifies $protocol on $curve, and rejects a forgery", async (scheme) => {
     const { verifying_key, proof, public_inputs } = recorded("mul", scheme);
     const name = `${scheme.protocol}-${scheme.curve}`;
     await client.circuits.put(name, {
@@ -65,7 +65,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.locator(".checks .failed", { hasText: /^Not valid/ }).waitFor();
   });
 
-  test("a long statement is folded", async () => {
+  test("a long statement is collapsed", async () => {
     const { verifying_key, proof, public_inputs } = recorded("bits");
     await client.circuits.put("bits", {
       system: "groth16",
@@ -102,7 +102,7 @@ describe.skipIf(browserMissing() !== undefined)("results on the dashboard", () =
     await page.getByText("the operator role").waitFor();
   });
 
-  test("an external result is listed with the task's files, and nothing calls it verified", async () => {
+  test("an external result is listed with the task's files, and is never labeled as verified", async () => {
     await client.circuits.put("stark", { system: "external" });
     const input = await client.files.upload(bytesOf("input", 3_000));
     const result = await client.files.upload(bytesOf("result", 15_000));

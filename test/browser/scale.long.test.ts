@@ -1,4 +1,4 @@
-/** 10,000 tasks and 1,000 provers: the size of the page, its requests, and changes of many tasks. */
+/** Tests the dashboard's DOM size, request rate and bulk actions with 10,000 tasks and 1,000 provers. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { BulkDone } from "../../src/api/tasks.ts";
@@ -21,7 +21,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   let stage: Stage;
   let seen: Visit;
   let page: Page;
-  /** A task that a worker has. */
+  /** The ID of a task that is leased to a worker. */
   let task_id: string;
 
   async function submit(tags: readonly string[], first = 0, length = 1): Promise<void> {
@@ -34,7 +34,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   }
 
   beforeAll(async () => {
-    // Provers without heartbeats stay active for this time.
+    // The long lease keeps the provers active although they send no heartbeats.
     stage = await openStage({ variables: { BENCH: "on", LEASE_MS: "3600000" } });
     const { cluster } = stage;
     for (let first = 0; first < TASKS; first += BATCH) await submit(["even", "odd"], first, BATCH);
@@ -59,7 +59,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
     page = seen.page;
   });
 
-  /** Opens a view, and waits until all its requests have an answer. */
+  /** Opens a view, and waits for all its requests to finish. */
   async function open(view: string): Promise<void> {
     await page.goto(`/dashboard#/${view}`);
     await page.locator("main :is(table, form, .replica-list, .timeline)").first().waitFor();
@@ -67,7 +67,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   }
 
   test.for(["", "tasks", "provers", "provers/prover-0", "cluster", "log", "submit/noop"])(
-    "the view #/%s has at most 15,000 elements, also with all rows that it can show",
+    "the view #/%s has at most 15,000 elements, even when fully expanded",
     async (view) => {
       await open(view);
       const more = page.getByRole("button", { name: /^(More|Show (older|up to))/ });
@@ -82,7 +82,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
   );
 
   test.for(["", "tasks", "tasks/{id}", "provers", "cluster", "log"])(
-    "while the cluster works, the view #/%s sends at most two requests every two seconds",
+    "while the cluster is busy, the view #/%s sends at most two requests every two seconds",
     async (view) => {
       await page.clock.install();
       await open(view.replace("{id}", task_id));
@@ -97,12 +97,12 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a large cluste
       // The clock of the page also runs between the steps.
       const steps = ((await now()) - began) / STEP_MS;
       expect(sent).toBeLessThanOrEqual(2 * (steps + 1));
-      // It did look.
+      // Make sure that the page was actually polling.
       expect(sent).toBeGreaterThan(steps / 2);
     },
   );
 
-  test("a change of all that match changes exactly the number that was confirmed", async () => {
+  test("a bulk action affects exactly the number of tasks that the user confirmed", async () => {
     const cancelled = async () => {
       const dryRun = { action: "retry", filter: { status: "cancelled" }, dry_run: true };
       return (await stage.cluster.post<BulkDone>("/api/v1/tasks/bulk", dryRun)).body.matched;

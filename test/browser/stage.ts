@@ -1,4 +1,4 @@
-/** What a browser test needs: a cluster, a pool that really proves, and a browser. */
+/** The fixture for browser tests: a cluster, a browser and, optionally, a real pool. */
 import type { Browser } from "playwright-core";
 import { type Client, createClient } from "../../src/client/index.ts";
 import { readPoolConfiguration } from "../../worker-sim/pool/configuration.ts";
@@ -14,9 +14,9 @@ export interface Stage {
 }
 
 export interface StageOptions extends ClusterOptions {
-  /** Name of a pool that proves all circuits; no pool by default. */
+  /** If set, starts a pool with this name that proves all circuits. */
   readonly pool?: string;
-  /** Proofs that the pool computes at the same time. */
+  /** How many proofs the pool computes concurrently. */
   readonly slots?: number;
   readonly token?: string;
   /** Sends the pool's requests. */

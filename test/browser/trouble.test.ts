@@ -8,9 +8,9 @@ import { snarkjsFixture } from "../proofs/registered/fixtures.ts";
 import { browserMissing, type Visit, visit } from "./browser.ts";
 import { openStage, type Stage } from "./stage.ts";
 
-/** They fail at first, and another worker completes them. */
+/** The number of tasks that fail once and are then completed by another worker. */
 const RETRIED = 10;
-/** They have one attempt. */
+/** The number of tasks that fail permanently, because they are allowed only one attempt. */
 const FAILED = 12;
 const BROKEN = "us-east-registry-machine-0017";
 const GOOD = "eu-central-registry-machine-0042";
@@ -18,8 +18,8 @@ const CIRCUIT = "membership-in-the-registry-of-2026";
 const REASON = `the prover used 31.8 GiB of 32 GiB; see /var/log/provers/${"0123456789abcdef".repeat(8)}.log`;
 
 /**
- * Words in tables and in the navigation that are broken in the middle. Runs in the browser. A reason may have a word that is longer than
- * any column.
+ * A browser script that finds words split across lines in tables and the navigation. It skips failure
+ * reasons, which may contain a word that is wider than any column.
  */
 const BROKEN_WORDS = `[...document.querySelectorAll("nav, table")].flatMap((element) => {
   const found = [];
@@ -104,14 +104,14 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
 
   const rows = () => page.locator("tbody tr");
 
-  test("the overview names a worker that fails all its tasks, and leads to its page", async () => {
+  test("the overview reports a worker that fails all its tasks, and links to its page", async () => {
     await page.goto("/dashboard");
     await page.getByRole("heading", { name: `${BROKEN} failed all recent tasks` }).waitFor();
     await page.locator(".attention a", { hasText: BROKEN }).first().click();
     await page.getByRole("heading", { name: BROKEN, exact: true }).waitFor();
   });
 
-  test("the page of a worker has the results of its own attempts, and who completed the tasks later", async () => {
+  test("a worker's page shows the outcome of its own attempts, and who completed the tasks later", async () => {
     await page.goto(`/dashboard#/provers/${BROKEN}`);
     await rows().first().waitFor();
     expect(
@@ -119,7 +119,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
         .filter({ hasText: /^Completed/ })
         .count(),
     ).toBe(0);
-    // The page has the last 20 tasks.
+    // The page shows the 20 most recent tasks.
     const later = rows().filter({ hasText: new RegExp(`^Failed.*Completed by ${GOOD}`) });
     expect(await later.count()).toBe(20 - FAILED);
     await page.goto(`/dashboard#/provers/${GOOD}`);
@@ -132,7 +132,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     ).toBe(RETRIED);
   });
 
-  test("another view begins at its top, and going back returns to where the list was", async () => {
+  test("navigating scrolls to the top, and going back restores the scroll position", async () => {
     const position = () => page.evaluate<number>("scrollY");
     await page.setViewportSize({ width: 1280, height: 500 });
     await page.goto("/dashboard#/tasks");
@@ -149,14 +149,14 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
   });
 
   test.for(["", "tasks", "tasks?status=failed", "circuits", "provers", `provers/${BROKEN}`])(
-    "#/%s has room for long names and reasons in every width",
+    "#/%s fits long names and reasons at every width",
     async (view) => {
       await page.goto(`/dashboard#/${view}`);
       await page.locator("main tbody tr").first().waitFor({ state: "attached" });
       const found: Record<number, unknown> = {};
       for (const width of [1280, 1024, 821, 820, 320]) {
         await page.setViewportSize({ width, height: 800 });
-        // Some parts measure their width and are drawn again.
+        // Wait for the components that measure their width to re-render.
         await page.evaluate(
           "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))",
         );
@@ -171,7 +171,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
   test.for([
     ["en-US", true],
     ["de-DE", false],
-  ] as const)("all clocks have the form of the reader's locale %s", async ([locale, halves]) => {
+  ] as const)("all times are formatted for the user's locale %s", async ([locale, halves]) => {
     await close();
     await open({ locale });
     for (const view of ["", "log"]) {
@@ -204,7 +204,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     expect(await value.inputValue()).toBe("");
   });
 
-  test("the filter of the tasks and the new task both list the circuits", async () => {
+  test("both the task filter and the New task view list the circuits", async () => {
     await page.goto("/dashboard#/tasks");
     await page.getByRole("button", { name: "Filter" }).click();
     await page.locator("#circuits option").first().waitFor({ state: "attached" });
@@ -218,7 +218,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     expect(offered.indexOf(CIRCUIT)).toBeLessThan(offered.indexOf("merkle"));
   });
 
-  test("the overview lists as many proofs as it counts, and only counts the prefetched tasks", async () => {
+  test("the overview lists running proofs, and shows only a count for prefetched tasks", async () => {
     const { cluster } = stage;
     const busy = new TestProver(cluster, "busy", 7);
     await busy.register({ capabilities: ["phases"], prefetch: 6 });
@@ -238,7 +238,7 @@ describe.skipIf(browserMissing() !== undefined)("the dashboard of a cluster in t
     await page.getByRole("link", { name: "All 7 assigned" }).waitFor();
   });
 
-  test("a stopped replica is started from the overview", async () => {
+  test("a stopped replica can be started from the overview", async () => {
     const [stopped = ""] = await followersOf(stage.cluster);
     await stage.cluster.fault(stopped, "stop");
     await page.goto("/dashboard");

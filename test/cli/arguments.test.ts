@@ -1,4 +1,4 @@
-/** What the command line understands, and that everything else is one sentence and exit code 2. */
+/** Tests argument parsing. Invalid arguments must produce a one-sentence error and exit code 2. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { troika } from "./in-process.ts";
 
 const tree = (command: Command): readonly Command[] => [command, ...command.commands.flatMap(tree)];
 
-/** What the handler would get, or what is printed instead. */
+/** Parses a command line, and returns the handler's arguments or the text that was printed instead. */
 async function parsed(line: string): Promise<object | string | undefined> {
   const argv = line.split(" ");
   const program = await createProgram(argv[0]);
@@ -49,7 +49,7 @@ test.each([
     "deploy --var A:1 --rolling -e x --dry-run",
     { args: ["--var", "A:1", "-e", "x", "--dry-run"], rolling: true },
   ],
-])("%s is understood", async (line, expected) => {
+])("parses %s", async (line, expected) => {
   expect(await parsed(line)).toMatchObject(expected);
 });
 
@@ -77,7 +77,7 @@ test.each([
   [["logs"], "<name> argument is missing (router,"],
   [["stop"], "<replica> argument is missing"],
   [["stop", "two"], `"two" isn't a replica name`],
-])("%j is refused: %s", async (argv, message) => {
+])("rejects %j with: %s", async (argv, message) => {
   await expect(troika(...argv)).rejects.toMatchObject({
     message: expect.stringContaining(message),
     exitCode: 2,
@@ -91,7 +91,7 @@ test("the help can be piped into a program that stops reading", async () => {
   expect([errors, code]).toEqual(["", 0]);
 });
 
-test("a message that quotes a sentence ends with one full stop", () => {
+test("a message that ends in a quoted sentence has only one period", () => {
   expect(new Problem(`The task failed: ${"The disk is full."}.`).message).toBe(
     "The task failed: The disk is full.",
   );

@@ -1,4 +1,4 @@
-/** A clone builds its Worker again only when a source has changed, and never runs a stale one. */
+/** A Git clone rebuilds its Worker only when a source file has changed, and never runs a stale build. */
 import {
   mkdirSync,
   mkdtempSync,
@@ -29,7 +29,7 @@ function newClone() {
   }
   for (const path of SOURCES) write(path, "old");
   let builds = 0;
-  /** Returns the number of the build that this start would run. */
+  /** Simulates a start, and returns the sequence number of the build that it would run. */
   async function start(meanwhile = () => {}): Promise<number> {
     rmSync(at("run/worker.js"), { force: true });
     await buildOrReuse(root, at("run"), async (folder) => {
@@ -49,7 +49,7 @@ test.each(SOURCES)("a build is reused until %s changes", async (path) => {
   expect([await start(), await start()]).toEqual([2, 2]);
 });
 
-test("a renamed source is a change, and a reused build replaces all that was in its folder", async () => {
+test("renaming a source triggers a rebuild, and a cached build replaces the entire output directory", async () => {
   const { at, write, start } = newClone();
   await start();
   renameSync(at("src/a/b.ts"), at("src/a/d.ts"));
@@ -58,14 +58,14 @@ test("a renamed source is a change, and a reused build replaces all that was in 
   expect([await start(), readdirSync(at("run"))]).toEqual([2, ["worker.js"]]);
 });
 
-test("a build is not kept if a source was edited meanwhile", async () => {
+test("a build isn't cached if a source changed while it ran", async () => {
   const { write, start } = newClone();
   await start(() => write("src/a/b.ts", "new"));
   write("src/a/b.ts", "old");
   expect(await start()).toBe(2);
 });
 
-test("a cache that is truncated or can't be written only costs a build", async () => {
+test("a truncated or unwritable cache falls back to building", async () => {
   const { at, write, start } = newClone();
   await start();
   truncateSync(at(CACHE), readFileSync(at(CACHE)).length - 5);
@@ -75,13 +75,13 @@ test("a cache that is truncated or can't be written only costs a build", async (
   expect([await start(), await start(), readdirSync(at("node_modules")).length]).toEqual([3, 4, 2]);
 });
 
-test("without npm's list of the installed packages, every start builds", async () => {
+test("nothing is cached without node_modules/.package-lock.json", async () => {
   const { at, start } = newClone();
   rmSync(at(PACKAGES));
   expect([await start(), await start()]).toEqual([1, 2]);
 });
 
-test("other users can change the cache neither through its mode nor through a host's folder", async () => {
+test("other users can't write to the cache, either directly or by planting files in a host's directory", async () => {
   const { at, write, start } = newClone();
   const umask = process.umask(0);
   onTestFinished(() => void process.umask(umask));
@@ -90,7 +90,7 @@ test("other users can change the cache neither through its mode nor through a ho
   expect([await start(), readdirSync(at("run"))]).toEqual([1, ["worker.js"]]);
 });
 
-test("an error in the sources is reported, and no earlier build takes its place", async () => {
+test("a build error is reported instead of falling back to the cached build", async () => {
   const { write, start } = newClone();
   await start();
   write("src/a/b.ts", "wrong");

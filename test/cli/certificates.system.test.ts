@@ -1,4 +1,4 @@
-/** Certificates for hosts, checked by OpenSSL, also under authorities that OpenSSL made. */
+/** Verifies host certificates with OpenSSL, including those issued by a CA that OpenSSL created. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
@@ -39,7 +39,7 @@ test.for([
   await expect(issueCertificate(cwd, cwd, host)).rejects.toThrow("ca.key must be its private key");
 });
 
-test("an authority that was created while the clock was ahead is reissued with the same key", async () => {
+test("a CA that was created while the clock was ahead is reissued with the same key", async () => {
   const directory = mkdtempSync(join(tmpdir(), "troika-authority-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const read = () => new X509Certificate(readFileSync(join(directory, "ca.pem")));

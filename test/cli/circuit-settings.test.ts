@@ -1,4 +1,4 @@
-/** What `circuits add` keeps of a circuit that is registered already. */
+/** Tests which settings `circuits add` preserves when the circuit is already registered. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -6,7 +6,7 @@ import { createClient } from "../../src/client/index.ts";
 import { ownCluster } from "../cluster/harness.ts";
 import { troika } from "./in-process.ts";
 
-test("flags change only what they name, and a definition file replaces everything", async (context) => {
+test("flags change only their own settings, and a definition file replaces all of them", async (context) => {
   const { url, directory } = await ownCluster(context, { variables: { REPLICAS: "1" } });
   const { circuits } = createClient({ url });
   const add = async (...args: string[]) =>

@@ -1,4 +1,7 @@
-/** `circuits add`: what it finds out about a circuit itself, and its errors. The guide in docs/your-circuit.md shows the rest. */
+/**
+ * Tests the automatic detection and the errors of `circuits add`. The guide in docs/your-circuit.md covers
+ * the rest.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -50,7 +53,7 @@ async function add(
   }
 }
 
-test("a circuit is added once; a name cannot be used for other files, also if a URL has changed its content", async () => {
+test("adding a circuit is idempotent, but fails if the content at one of its URLs has changed", async () => {
   const printed = await add("first");
   expect(printed).toContain("first is registered, with the key ");
   expect(printed).toContain("Warning: No public signal comes from the input");
@@ -79,7 +82,7 @@ test.each([
     ],
     "Warning: line.ends is a public input",
   ],
-] as const)("%s can be added again where 0.1.0 has registered it", async (name, signals, line) => {
+] as const)("%s can be re-added after 0.1.0 registered it", async (name, signals, line) => {
   const { verifying_key } = recorded(name);
   const files = { ...circuitFiles(name), key: path(`${name}.json`) };
   writeFileSync(files.key, JSON.stringify(verifying_key));
@@ -93,7 +96,7 @@ test.each([
   expect(await add(name, files)).toContain(line);
 });
 
-test("a circuit without its .sym file is refused, unless the user accepts that public inputs are not checked", async () => {
+test("a circuit without its .sym file is rejected unless --unchecked is passed", async () => {
   await expect(add("named", {}, false)).rejects.toThrow(
     /^preimage\.sym wasn't found.* with --sym.* --unchecked\.$/,
   );
@@ -110,7 +113,7 @@ test("a circuit without its .sym file is refused, unless the user accepts that p
   );
 });
 
-test("submit says that no worker proves the circuit", async () => {
+test("submit reports that no worker is available for the circuit", async () => {
   await add("unproved");
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const task = { circuit: "unproved", input: '{"preimage":["1","2"]}', wait: true, timeout_ms: 100 };
@@ -119,7 +122,7 @@ test("submit says that no worker proves the circuit", async () => {
   expect(print.mock.calls.join("\n")).toMatch(/No pool is connected.* pool`/);
 });
 
-test("submit says of a circuit without files that a pool needs a command for it: its log says nothing", async () => {
+test("submit suggests a provers file for a circuit without artifacts", async () => {
   const print = vi.spyOn(console, "log").mockImplementation(() => {});
   const target = { url: cluster.url, state: folder, replicas: undefined, json: false };
   const definition = { system: "groth16", verifying_key, signals: [{ name: "digest" }, { name: "context" }] };
@@ -130,12 +133,12 @@ test("submit says of a circuit without files that a pool needs a command for it:
   expect(print.mock.calls.join("\n")).toContain("pool --provers-file FILE");
 });
 
-test("a file of this machine is uploaded, and the local cluster serves it to older pools by its URL", async () => {
+test("a local file is uploaded, and the local cluster serves it to older pools by URL", async () => {
   const content = server.files.get("/preimage.wasm") ?? Buffer.alloc(0);
   writeFileSync(path("local.wasm"), content);
   const router_url = `http://localhost:${new URL(cluster.url).port}`;
   const lock = takeLock(path("3"), { router_url, members: [], log_directory: path("3/logs") });
-  // As TROIKA_URL in docs/reference/hosts.md has several.
+  // Use several addresses, as TROIKA_URL does in docs/reference/hosts.md.
   const urls = `https://127.0.0.1:2,${cluster.url}`;
   try {
     await add("local", { wasm: path("local.wasm"), url: urls });
@@ -171,7 +174,7 @@ test.each<[string, Parameters<typeof add>[1], RegExp]>([
     { context: "context" },
     /^--context is "context", which is not a public input of the circuit: with --unchecked, the public signals have no names/,
   ],
-])("%s is refused with a sentence that says what to do", async (_, files, message) => {
+])("%s is rejected with an actionable message", async (_, files, message) => {
   const range = new URL("../../src/proofs/range/verifying-key.json", import.meta.url);
   writeFileSync(path("range.json"), readFileSync(range));
   writeFileSync(path("key.txt"), "{}");

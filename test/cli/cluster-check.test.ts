@@ -1,4 +1,6 @@
-/** `cluster --check` passes only if every address leads to one cluster, which accepts tasks. */
+/**
+ * `cluster --check` passes only if all addresses belong to the same cluster, and that cluster accepts tasks.
+ */
 import { afterEach, expect, type TestContext, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { verdictOf } from "../../src/dashboard/model/verdict.ts";
@@ -14,7 +16,9 @@ const single = (context: TestContext, variables: Record<string, string> = {}) =>
 const check = (...urls: readonly string[]) => troika("cluster", "--check", "--url", urls.join());
 const shown = async (...urls: readonly string[]) => (await troika("cluster", "--url", urls.join())).output;
 
-/** Another address of the same cluster. `answer` can change what the cluster has said. */
+/**
+ * Starts a proxy that acts as a second address for the cluster. `answer` can alter the cluster's responses.
+ */
 async function secondAddress(
   url: string,
   answer: (text: string, path: string) => ReturnType<typeof answering>,
@@ -26,7 +30,7 @@ async function secondAddress(
   return server.url;
 }
 
-test("addresses of two clusters fail the check, also if one of them refuses the token", async (context) => {
+test("addresses of two different clusters fail the check, even if one rejects the token", async (context) => {
   const TROIKA_TOKENS = JSON.stringify([entryOf("old", "operator")]);
   const [one, other] = await Promise.all([single(context), single(context, { TROIKA_TOKENS })]);
   for (const token of ["old", "new"]) {
@@ -38,7 +42,7 @@ test("addresses of two clusters fail the check, also if one of them refuses the 
   await expect(check(other.url)).rejects.toThrow("from TROIKA_TOKEN");
 });
 
-test("an address that is down or cut off fails the check, but an older host or other tokens do not", async (context) => {
+test("a host that is down or partitioned fails the check, but an older version or different tokens don't", async (context) => {
   const { url } = await single(context);
   const { url: down } = await scriptedServer(hangUp);
   await expect(check(url, down)).rejects.toThrow(down);
@@ -76,7 +80,7 @@ test.for([
   ["MAX_BACKLOG", "2"],
   ["MAX_BACKLOG_BYTES", "1 MiB"],
   ["STORAGE_MB", "10"],
-] as const)("a cluster that has reached %s says so", async ([name, limit], context) => {
+] as const)("reports that the cluster has reached %s", async ([name, limit], context) => {
   const cluster = await single(context, { MAX_BACKLOG_BYTES: "100000000", [name]: limit });
   const client = createClient({ url: cluster.url });
   await client.circuits.put("large", { system: "external" });
@@ -92,7 +96,7 @@ test.for([
   await expectNamed(cluster.url, `(${name})`);
 });
 
-test("a cluster without room for files says so, until there is room again", async (context) => {
+test("reports full file storage until space is freed", async (context) => {
   const { url } = await single(context, { MAX_FILES: "2", FILE_STORAGE_MB: "1" });
   const { files } = createClient({ url });
   await files.upload(new Uint8Array(600_000));
@@ -105,7 +109,7 @@ test("a cluster without room for files says so, until there is room again", asyn
   await check(url);
 });
 
-test("a cluster whose import was interrupted says that it refuses tasks", async (context) => {
+test("reports that tasks are rejected after an interrupted import", async (context) => {
   const cluster = await single(context);
   const [head] = (await (await cluster.fetch("/api/v1/cluster/export")).text()).split("\n");
   await cluster.post("/api/v1/cluster/import", `${head}\n`, { "content-type": "application/x-ndjson" });

@@ -1,4 +1,4 @@
-/** The commands that talk to any coordinator, as processes against a real one with a real prover. */
+/** Runs the commands that work with any cluster as child processes, against a real cluster and prover. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
@@ -62,7 +62,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test("submit prints each status of a task until it is proved, and reports that a repeated task is known", async () => {
+test("submit prints each status until the task is proved, and reports a duplicate as already submitted", async () => {
   const input = '{"leaves":["0x1234","0xfedc"],"leaf_index":1}';
   const first = await troika(["submit", "merkle", input]);
   expect([first.code, first.errors]).toEqual([0, ""]);
@@ -106,7 +106,7 @@ test("an error is printed as one sentence, with exit code 1 or 2", async () => {
   expect([away.code, away.errors]).toEqual([1, expect.stringContaining("reach http://127.0.0.1:9")]);
 });
 
-test("submit --timeout 1 does not try for the usual 15 s if the address does not answer", async () => {
+test("submit --timeout 1 doesn't retry an unreachable address for the usual 15 s", async () => {
   let tries = 0;
   const server = createServer((socket) => socket.once("data", () => ++tries && socket.destroy())).listen(
     0,
@@ -117,13 +117,13 @@ test("submit --timeout 1 does not try for the usual 15 s if the address does not
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const away = await troika(["submit", "merkle", "{}", "--url", url, "--timeout", "1"]);
   expect([away.code, away.errors]).toEqual([1, expect.stringContaining("Cannot reach")]);
-  // The pauses begin at 0.1 s and double, so a second has room for five tries, and 15 s for ten.
+  // The backoff starts at 0.1 s and doubles, which allows five attempts in one second, or ten in 15 s.
   expect(tries).toBeLessThanOrEqual(5);
 });
 
-// The terminal is that of util-linux's `script`.
+// Linux only, because the pseudo-terminal comes from util-linux's `script`.
 test.runIf(process.platform === "linux")(
-  "circuits remove asks a person first, because the name can never get another key",
+  "circuits remove asks for confirmation, because the name can never be reused with another key",
   async () => {
     const definition = { system: "risc0", image_id: `0x${"11".repeat(32)}` };
     const put = { method: "PUT", body: JSON.stringify(definition) };
@@ -169,8 +169,8 @@ test("tasks, workers and cluster print tables, or JSON with --json", async () =>
   expect(output.match(/ leader /g)).toHaveLength(1);
 });
 
-test("cluster does not begin with `healthy` while a replica is down: the next one must not be stopped then", async () => {
-  // Without its leader, the cluster would accept no writes at first.
+test("cluster reports `degraded` instead of `healthy` while a replica is down", async () => {
+  // Stop a follower, because stopping the leader would briefly block writes.
   const [stopped = ""] = await followersOf(cluster);
   await cluster.fault(stopped, "stop");
   const { output } = await troika(["cluster"]);
@@ -179,7 +179,7 @@ test("cluster does not begin with `healthy` while a replica is down: the next on
   expect(output).toMatch(new RegExp(`^${stopped} +stopped `, "m"));
 });
 
-test("cluster says why a replica that answers is not healthy", async () => {
+test("cluster explains why a reachable replica is unhealthy", async () => {
   const [cut = ""] = await followersOf(cluster);
   await cluster.fault(cut, "isolate");
   onTestFinished(async () => void (await cluster.fault(cut, "heal")));
@@ -190,7 +190,7 @@ test("cluster says why a replica that answers is not healthy", async () => {
   expect(output).toContain(`warning: ${cut}: isolated from its peers`);
 });
 
-test("cluster does not begin with `healthy` before a replaced replica has a vote again, and says what to do", async () => {
+test("cluster reports `degraded`, with the next step, until a replaced replica is a voter again", async () => {
   const [replaced = ""] = await followersOf(cluster);
   const members = "/api/v1/cluster/members";
   const firstLines = async () =>
@@ -240,7 +240,7 @@ test("smoke checks a deployment step by step and names the step that fails", asy
   expect([plain.code, plain.errors]).toEqual([1, expect.stringContaining("doesn't use HTTPS")]);
 });
 
-test("events prints one event a line, resumes after a given event and follows new events", async () => {
+test("events prints one event per line, resumes after a given event and follows new events", async () => {
   for (const name of ["A", "B", "C"]) {
     expect((await cluster.post("/events", event("Seen", { name }))).status).toBe(200);
   }
@@ -262,7 +262,7 @@ test("events prints one event a line, resumes after a given event and follows ne
 test("the pool exports its proofs and the resources of its process as Prometheus metrics", async () => {
   const [, port] = / metrics port=(\d+)/.exec(poolLog) ?? [];
   const taken = () => poolLog.match(/ completed task_id=/g)?.length ?? 0;
-  // Both change with every proof.
+  // Wait until the pool is idle, because the log and the metrics change with every proof.
   await eventually(
     "all tasks are proved, and the log says so",
     async () => {
@@ -298,7 +298,7 @@ test("the pool logs tasks and attempts, but neither inputs nor complete lease id
   expect(poolLog).not.toMatch(/fedc|leaves|blinding|pi_a/);
 });
 
-/** What `events -f` has printed when it fits, `work` having been done meanwhile. */
+/** Runs `work` while `events -f` is running, and returns the command's output once it matches `fits`. */
 async function heard(flags: readonly string[], fits: RegExp, work: () => Promise<unknown>): Promise<string> {
   const following = spawned(["events", "-f", "--json", ...flags]);
   let output = "";

@@ -1,4 +1,7 @@
-/** A deployment keeps the bindings that its scripts have. The first tests run the real wrangler against a stand-in for Cloudflare's API. */
+/**
+ * Deploying must preserve the scripts' existing bindings. The first tests run the real wrangler against a
+ * fake Cloudflare API.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,7 +18,7 @@ const SKIP = "--skip-version-check";
 
 let root: string;
 let scripts: Map<string, Deployed>;
-/** Bindings that a script had, and lost in a deployment. */
+/** The bindings that deployments have removed from any script. */
 let removed: string[];
 const configure = (from: string, to: string) =>
   writeFileSync(join(root, "wrangler.toml"), TOML.replace(from, to));
@@ -45,13 +48,13 @@ async function wrangler(args: readonly string[]): Promise<readonly string[]> {
 const run = (...args: readonly string[]) =>
   deploy({ root, args, wrangler, deployed: async (name) => scripts.get(name) });
 
-test("without the cluster's address, a script that is bound to others is not deployed alone", async () => {
+test("a script with bindings to other scripts requires --rolling, even if the cluster's address is unknown", async () => {
   await startApi({ other: ALL });
   await expect(deploy({ root, args: [SKIP, "--name", "other"], wrangler })).rejects.toThrow("add --rolling");
   expect(scripts.size).toBe(0);
 });
 
-test("a script that does not exist is created, but not if Cloudflare gives another error", async () => {
+test("a missing script is created, but any other Cloudflare error aborts the deployment", async () => {
   await startApi({}, 10_013);
   await expect(deploy({ root, args: [SKIP], wrangler })).rejects.toThrow("could not read the bindings");
   await startApi({});
@@ -59,7 +62,7 @@ test("a script that does not exist is created, but not if Cloudflare gives anoth
   expect([...scripts.keys()]).toEqual(["troika"]);
 });
 
-test("--first refuses a cluster that exists, in three scripts or in one", async () => {
+test("--first rejects an existing cluster, whether it uses one script or three", async () => {
   await run("--rolling", "--first");
   await expect(run("--rolling", "--first")).rejects.toThrow("deploy without --first");
   await expect(run("--rolling", "--first", "--name", "troika")).rejects.toThrow(
@@ -71,7 +74,7 @@ test("--first refuses a cluster that exists, in three scripts or in one", async 
   expect(removed).toEqual([]);
 });
 
-test("another CLUSTER_ID and fewer REPLICAS remove no binding", async () => {
+test("changing CLUSTER_ID and reducing REPLICAS doesn't remove any bindings", async () => {
   await run("--rolling", "--first");
   configure('CLUSTER_ID = "troika"\nREPLICAS = "3"', 'CLUSTER_ID = "restored"\nREPLICAS = "1"');
   await expect(run(SKIP)).rejects.toThrow("add --rolling");
@@ -91,7 +94,7 @@ test("JURISDICTION changes only together with CLUSTER_ID", async () => {
   await expect(run(SKIP)).rejects.toThrow("runs with JURISDICTION=eu");
 });
 
-test("location hints that may lead to one region get a warning", async () => {
+test("warns about location hints that may map to the same region", async () => {
   configure('LOCATION_HINTS = ""', 'LOCATION_HINTS = "sam,enam,wnam"');
   await run(SKIP);
   expect(console.log).toHaveBeenCalledWith(
@@ -108,7 +111,7 @@ test("--first restores the bindings and PEERS that a plain wrangler deploy has r
   expect(scripts.get("troika")).toMatchObject({ replicas: ALL, vars: { PEERS } });
 });
 
-test("S3_URL as a variable takes its keys from the secrets file or the script, and the secret key is no variable", async () => {
+test("S3_URL in [vars] uses keys from the secrets file or the script, and the secret key is rejected in [vars]", async () => {
   const url = '[vars]\nS3_URL = "https://store.example/bucket"\n';
   configure("[vars]\n", url);
   await expect(run(SKIP)).rejects.toThrow("S3_ACCESS_KEY_ID is not set");

@@ -1,6 +1,6 @@
 /**
- * In a project with other Workers, the Worker that `deploy` checks and names is the only one that changes. The real wrangler uploads
- * a tiny script to a stand-in for Cloudflare's API.
+ * In a project with several Workers, `deploy` must change only the Worker that it has checked and reported.
+ * The real wrangler uploads a tiny script to a fake Cloudflare API.
  */
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
@@ -56,7 +56,7 @@ afterEach(() => {
   rmSync(project, { recursive: true });
 });
 
-/** Returns what the command itself has printed. */
+/** Runs `deploy` and returns its output, excluding wrangler's. */
 async function deployed({ files = {}, variables = {}, args = [] }: Way, from = root): Promise<string> {
   write(files);
   for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
@@ -100,7 +100,7 @@ test.each<[string, string, Way & { readonly warns?: true; readonly from?: string
     "named",
     { variables: { CLOUDFLARE_ENV: "staging" }, args: ["--name=named"] },
   ],
-])("with %s, deploy checks, names and uploads %s", async (_, name, way) => {
+])("with %s, deploy checks, reports and uploads %s", async (_, name, way) => {
   const calls = await startApi();
   const printed = await deployed(way, join(root, way.from ?? "."));
   expect([...new Set(calls.map(({ script }) => script))]).toEqual([name]);
@@ -126,13 +126,13 @@ test.each<[string, Way]>([
   ["is ambiguous", { args: ["-e1"] }],
   ["--dispatch-namespace", { args: ["--dispatch-namespace", "customers"] }],
   ["wrangler failed", { args: ["--experimental-new-config"] }],
-])("deploy changes nothing, and says: %s", async (reason, way) => {
+])("deploy changes nothing, and fails with: %s", async (reason, way) => {
   const calls = await startApi({ shop: [] });
   await expect(deployed(way)).rejects.toThrow(reason);
   expect(calls.filter(({ method }) => method !== "GET")).toEqual([]);
 });
 
-test("init warns of the other Worker, and the printed command revokes a token in Troika's", async () => {
+test("init warns about the other Worker, and the printed revocation command targets Troika's Worker", async () => {
   const calls = await startApi({ shop: [], troika: ["REPLICA"] });
   write({ "../wrangler.jsonc": SHOP });
   const file = join(root, "tokens.json");

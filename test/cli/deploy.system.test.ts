@@ -1,7 +1,4 @@
-/**
- * What can be shown of a deployment without an account: the bundle, what is refused before anything is sent, and
- * tokens.
- */
+/** Tests the parts of deployment that need no Cloudflare account: bundling, preflight checks and tokens. */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
@@ -62,7 +59,7 @@ describe("npm run deploy", () => {
     }
   });
 
-  test("names the smoke test for custom domains and routes too", async () => {
+  test("prints the smoke test command for custom domains and routes too", async () => {
     const targets = [
       "https://t.me.workers.dev",
       "a.example.com (custom domain)",
@@ -76,7 +73,7 @@ describe("npm run deploy", () => {
     expect(urls).toEqual(["https://t.me.workers.dev", "https://a.example.com", "https://b.example.com"]);
   });
 
-  test("refuses an invalid configuration before it sends anything", () => {
+  test("rejects an invalid configuration before uploading anything", () => {
     const config = join(scratch, "wrangler.toml");
     writeFileSync(config, readFileSync(WRANGLER, "utf8").replace("[vars]\n", '[vars]\nFAULTS = "on"\n'));
     const { status, stdout, stderr } = troika("deploy", "--config", config);
@@ -84,7 +81,7 @@ describe("npm run deploy", () => {
     expect(stderr).toMatch(/^troika: FAULTS is on/m);
   });
 
-  test("refuses to deploy until it knows whether the new code can read the running group's data", async () => {
+  test("refuses to deploy until it knows whether the new code can read the running cluster's data", async () => {
     const calls = await startApi({ troika: ["REPLICA"] });
     vi.stubEnv("TROIKA_URL", "");
     await expect(deploy({ root: dirname(WRANGLER), args: [] })).rejects.toThrow(
@@ -93,7 +90,10 @@ describe("npm run deploy", () => {
     expect(calls.filter(({ method }) => method !== "GET")).toEqual([]);
   });
 
-  /** What a deployment with `args` to a cluster that gives this answer asks of it, says and sends. */
+  /**
+   * Deploys to a fake cluster that always sends the given response. Returns the requested paths, the number
+   * of uploads and any error message.
+   */
   async function deployTo(answer: { readonly status: number; readonly body: object }, ...args: string[]) {
     const asked: string[] = [];
     const cluster = createServer(({ url = "" }, response) => {
@@ -123,7 +123,7 @@ describe("npm run deploy", () => {
     }
   }
 
-  test("-- --rolling sends nothing with the token of a submitter, who cannot hand leadership over", async () => {
+  test("-- --rolling uploads nothing with a submitter token, which can't transfer leadership", async () => {
     const body = { token: "ci", role: "submitter", faults: false, version: "1", request_id: "r" };
     expect(await deployTo({ status: 200, body }, "--rolling", SKIP_FLAG)).toEqual({
       asked: ["/api/v1/session"],
@@ -141,10 +141,13 @@ describe("npm run deploy", () => {
   test.each([
     ["in several scripts", 200, separate, /are in several scripts.* add --rolling/],
     ["that needs a token", 401, unauthorized, /requires a valid token.* set TROIKA_TOKEN/],
-  ])(`-- ${SKIP_FLAG} does not separate the replicas of a cluster %s`, async (_, status, body, problem) => {
-    const refused = { asked: ["/api/v1/cluster"], sent: 0, problem: expect.stringMatching(problem) };
-    expect(await deployTo({ status, body }, SKIP_FLAG)).toEqual(refused);
-  });
+  ])(
+    `-- ${SKIP_FLAG} doesn't risk disconnecting the replicas of a cluster %s`,
+    async (_, status, body, problem) => {
+      const refused = { asked: ["/api/v1/cluster"], sent: 0, problem: expect.stringMatching(problem) };
+      expect(await deployTo({ status, body }, SKIP_FLAG)).toEqual(refused);
+    },
+  );
 
   const together = {
     members: [{ node_id: "coordinator-1" }, { node_id: "coordinator-2", address: "REPLICA" }],
@@ -172,11 +175,11 @@ describe("npm run deploy", () => {
       { messages: 1 },
       /Update all replicas at the same time with --durable-objects-code-update-mode immediate/,
     ],
-  ])("has a sentence against a group with %j", (versions, sentence) => {
+  ])("explains why it can't deploy to a cluster with versions %j", (versions, sentence) => {
     expect(obstacleTo({ ...current, ...versions }, false)).toMatch(sentence);
   });
 
-  test("accepts running groups of this version, and of the previous one if all replicas are replaced at once", () => {
+  test("accepts a cluster on this version, or on the previous one if all replicas are replaced together", () => {
     expect(obstacleTo(current, false)).toBeUndefined();
     expect(obstacleTo({ ...current, tables: 2, rules: 3 }, false)).toBeUndefined();
     expect(obstacleTo({ ...current, messages: 1 }, true)).toBeUndefined();
@@ -187,7 +190,7 @@ describe("npm run deploy", () => {
     [undefined, [{ pattern: "troika.example" }], "https://troika.example"],
     ["", ["*.example/*", "troika.example/*"], "https://troika.example"],
     [undefined, ["troika.example/below/*"], undefined],
-  ])("with TROIKA_URL %j and routes %j asks %j", (url, routes, address) => {
+  ])("with TROIKA_URL %j and routes %j, the cluster's address is %j", (url, routes, address) => {
     expect(addressOf(url, routes)).toBe(address);
   });
 
@@ -198,7 +201,7 @@ describe("npm run deploy", () => {
     [{ REPLICAS: "4" }, 'REPLICAS is "4", but it must be 1, 3, 5 or 7.'],
     [{ LOCATION_HINTS: "weur,eeur" }, /one for each replica \(REPLICAS is 3\)/],
     [{ TROIKA_TOKENS: tokens }, /^TROIKA_TOKENS must be a secret/],
-  ])("has a sentence against %j", (variables, sentence) => {
+  ])("rejects the settings %j", (variables, sentence) => {
     expect(() => checked(variables)).toThrow(sentence);
   });
 });
@@ -206,7 +209,7 @@ describe("npm run deploy", () => {
 describe("npm run troika -- token", () => {
   const file = join(scratch, "tokens.json");
 
-  test("prints a token once and stores only its hash, in the format of wrangler and the coordinator", () => {
+  test("prints a token once and stores only its hash, in a format that wrangler and the cluster accept", () => {
     const made = troika("token", "ci", "submitter", "--file", file);
     expect([made.status, made.stdout]).toEqual([0, expect.stringMatching(/^[\w-]{43}\n$/)]);
     const ops = JSON.parse(troika("token", "ops", "operator", "--file", file, "--json").stdout) as {
@@ -223,7 +226,7 @@ describe("npm run troika -- token", () => {
     ]);
   });
 
-  test("refuses a name that exists, an unknown role and a file that it cannot read", () => {
+  test("rejects a duplicate name, an unknown role and an invalid file", () => {
     expect(troika("token", "ci", "prover", "--file", file).stderr).toContain("already has a token named ci");
     const role = troika("token", "x", "admin", "--file", file);
     expect([role.status, role.stderr]).toEqual([

@@ -1,4 +1,7 @@
-/** `submit --each --as-file`, the names of a run's tasks, and what the commands say while its prover is broken. */
+/**
+ * Tests `submit --each --as-file`, how a run's tasks are named, and what commands report while the prover is
+ * broken.
+ */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
@@ -34,7 +37,7 @@ function written(name: string, content: string | Uint8Array): string {
   return path(name);
 }
 
-/** The lines that the command prints, with its error as the last. */
+/** Runs `submit`, and returns its output followed by its error message, if any. */
 async function submit(...args: readonly string[]): Promise<string> {
   const lines: string[] = [];
   const spies = (["log", "error"] as const).map((name) =>
@@ -70,7 +73,10 @@ async function workerFor(circuit: string, worker_id: string) {
       client.workers.complete(lease_id, { ...worker, proof: await client.files.upload(Buffer.from(result)) }),
     fail: ({ lease_id }: LeaseOffer, message: string, retryable = false) =>
       client.workers.fail(lease_id, { ...worker, error_code: "exit-1", message, retryable }),
-    /** Until the test ends, the result of a task is its input and the beginnings of its files. A file `bad` fails. */
+    /**
+     * Completes tasks until the test ends. Each result echoes the task's input and the first bytes of its
+     * files. The task fails if a file starts with `bad`.
+     */
     echo(): void {
       const proving = async (): Promise<void> => {
         for (;;) {
@@ -100,7 +106,7 @@ const results = (out: string): Record<string, string> =>
     ),
   );
 
-test("each file of a folder is a task with its name, and the next run proves only what has failed", async () => {
+test("each file in a directory becomes a task named after it, and a rerun proves only the failures", async () => {
   const long = `${"ü".repeat(125)}.bin`;
   const contents = {
     "7.bin": "seven",
@@ -156,12 +162,12 @@ test("each file of a folder is a task with its name, and the next run proves onl
   );
 });
 
-test("a file that changes or goes during the run fails alone, and a full store only makes the run wait", async () => {
+test("changing or deleting a file mid-run affects only its task, and a full store only delays the run", async () => {
   for (let nth = 10; nth < 25; nth++) written(`large/${nth}`, Buffer.alloc(450_000, `${nth}`));
   const running = submit("block", "--each", path("large"), "--as-file", "block", "--out", path("of-large"));
   const worker = await workerFor("block", "gpu");
   const first = await worker.take();
-  // The store has room for four of the files, so the last ones have not been read again.
+  // Only four files fit in the store, so the last ones haven't been read for upload yet.
   written("large/23", "changed!");
   rmSync(path("large/24"));
   await worker.complete(first, "first");
@@ -179,11 +185,11 @@ test.each([
   [["merkle", "--as-file", "a", "--each", ".", "--no-wait"], "--as-file is only for registered circuits"],
   [["block", "--as-file", "a", "--each", "package.json", "--no-wait"], "package.json isn't a directory"],
   [["block", "--as-file", "a", "--file", "a=package.json", "--each", "."], "both use the name a"],
-])("%j is refused", async (args, message) => {
+])("rejects %j", async (args, message) => {
   expect(await submit(...args)).toContain(message);
 });
 
-test("lines and JSON files are named by their place, and never by their content", async () => {
+test("tasks are named after their file and line, never after the input's content", async () => {
   const lines = ['{"name":"secret"}', "", '{"input":{"n":1},"name":"own"}', '{"n":2}'];
   written("json/block-7.json", '{"n":3}');
   for (const each of [written("deep/inputs.jsonl", lines.join("\n")), path("json")])
@@ -192,7 +198,7 @@ test("lines and JSON files are named by their place, and never by their content"
   await client.tasks.bulk({ action: "cancel", filter: { tag: "lines" } });
 });
 
-test("a run of release 0.4.0 continues with its saved result and its journal", async () => {
+test("a run started by release 0.4.0 resumes from its saved result and its journal", async () => {
   cpSync(new URL("each-of-0.4.0", import.meta.url), path("released"), { recursive: true });
   const plain = ["echo", "--each", path("released/inputs.jsonl"), "--out", path("released/plain")];
   expect(await submit(...plain)).toBe(
@@ -211,7 +217,7 @@ test("a run of release 0.4.0 continues with its saved result and its journal", a
   await client.tasks.cancel(task_id);
 });
 
-test("tasks that were retried during the run do not count as failed, and a pool's name selects them", async () => {
+test("tasks retried during the run don't count as failed, and --worker finds them by pool name", async () => {
   const lines = written("retried.jsonl", '{"n":11}\n{"n":12}\n{"n":13}');
   const running = submit("echo", "--each", lines, "--out", path("retried"));
   const worker = await workerFor("echo", "pool.echo");
@@ -230,7 +236,7 @@ test("tasks that were retried during the run do not count as failed, and a pool'
   expect(await printed("delete", "--worker", "pool", "--dry-run")).toMatch(/^3 matched/);
 });
 
-test("while the only prover fails every task, no command promises a time, and all show the error", async () => {
+test("while the only prover fails every task, commands show the error instead of a time estimate", async () => {
   const lines = Array.from({ length: 30 }, (_, n) => `{"n":${n}}`).join("\n");
   const shown: string[] = [];
   const write = vi.spyOn(process.stderr, "write").mockImplementation((text) => shown.push(String(text)) > 0);

@@ -1,4 +1,7 @@
-/** `submit --each`: its files, and a run through a full backlog, failures, a lost leader and an interruption. */
+/**
+ * Tests the input formats of `submit --each`, and how a run handles a full backlog, failures, a failover and
+ * an interruption.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -32,7 +35,7 @@ function written(name: string, content: string | Uint8Array): string {
   return path(name);
 }
 
-/** The lines that the command prints, with its error as the last. */
+/** Runs `submit`, and returns its exit code and its output, followed by any error message. */
 async function submit(...args: readonly string[]): Promise<{ code: number; text: string }> {
   const lines: string[] = [];
   const spies = (["log", "error"] as const).map((name) =>
@@ -89,7 +92,7 @@ const results = (out: string): Record<string, string> =>
     ),
   );
 
-test("a run continues through a full backlog and a lost leader, names its failures, and proves nothing twice", async () => {
+test("a run survives a full backlog and a failover, lists its failures, and proves nothing twice", async () => {
   const lines = [
     ...Array.from({ length: 14 }, (_, n) => `{"n":${n + 1}}`),
     '{"n":1}',
@@ -137,7 +140,7 @@ test("a run continues through a full backlog and a lost leader, names its failur
     15: "result 1",
   });
 
-  // The cluster forgets the results, as it does after a week.
+  // Delete the results from the cluster, as retention would after a week.
   await client.tasks.bulk({ action: "delete", filter: { tag: "run" } });
   written(
     "inputs.jsonl",
@@ -176,7 +179,7 @@ test("a result that the store has lost fails only its input, which is proved aga
   expect(results(path("lost"))).toEqual({ 1: "proof 901", 2: "proof 902" });
 });
 
-test("the files of a folder are inputs with exact numbers, and each gets the files of --file", async () => {
+test("inputs from a directory keep their numeric precision, and each receives the files from --file", async () => {
   mkdirSync(path("in put"));
   written("in put/block.7.json", '\uFEFF{\r\n  "wei": 1234567890123456789\r\n}\r\n');
   written("in put/größer.JSON", Buffer.from('\uFEFF{"wei":1234567890123456790}', "utf16le"));
@@ -214,7 +217,7 @@ test.each([
   ["n\tm\n1\t2", /looks like CSV.*--ifs tab/],
   [Buffer.from('{"n":"größer"}', "latin1"), /neither UTF-8 nor UTF-16/],
   ["\n", /has no inputs/],
-])("nothing of %j is submitted", async (content, message) => {
+])("submits nothing if the file contains %j", async (content, message) => {
   const { code, text } = await submit(
     "echo",
     "--each",
@@ -232,7 +235,7 @@ test.each([
 test.each(["\n", "\r\n", "\r"])(
   "lines that end with %j keep their numbers and text across chunks",
   async (end) => {
-    // In UTF-8, the first line break lies on the border of two chunks.
+    // In UTF-8, the first line break falls on a chunk boundary.
     const lines = [`"${"a".repeat(2 ** 18 - 6)}"`, "", `"${"€😀\u2028".repeat(50_000)}"`, "4"];
     const text = `\uFEFF${lines.join(end)}${end}`;
     for (const bytes of [
@@ -252,7 +255,7 @@ test.each(["\n", "\r\n", "\r"])(
   },
 );
 
-test("Ctrl-C says that the tasks go on, and how to continue or cancel", async () => {
+test("Ctrl-C explains that the tasks keep running, and how to resume or cancel", async () => {
   const flags = ["--each", written("stopped.jsonl", '{"n":777}'), "--out", path("stopped"), "--tag", "a run"];
   const child = spawn(process.execPath, [...LAUNCHER, "submit", "echo", ...flags, "--url", cluster.url]);
   onTestFinished(() => void child.kill());
@@ -272,7 +275,7 @@ test("Ctrl-C says that the tasks go on, and how to continue or cancel", async ()
   expect((await client.tasks.list({ tag: "a run" })).items).toMatchObject([{ status: "cancelled" }]);
 }, 90_000);
 
-test("the time left follows the tasks that ended during the run, not the results from before", () => {
+test("the time estimate uses the tasks that finished during this run, and ignores earlier results", () => {
   const state = { total: 200, done: 150, failed: 2 };
   expect(progressBar({ ...state, pace: { tasks: 0, ms: 0 } })).toBe(
     "[############----] 150 of 200, 2 failed",

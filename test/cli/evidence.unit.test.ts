@@ -23,7 +23,7 @@ const OF_LEADER = {
   members,
   warnings: [],
 };
-/** The view of a replica that takes no part in the group. */
+/** The cluster view from a replica that isn't a member. */
 const BLANK = { node_id: "coordinator-2", members: [], warnings: ["it has lost its storage"] };
 
 type Answer = (response: ServerResponse) => void;
@@ -32,12 +32,12 @@ async function serve(answerTo: (path: string) => Answer): Promise<string> {
   return (await scriptedServer((response) => answerTo(response.req.url ?? "")(response))).url;
 }
 
-test("a rolling deployment takes its members only from the leader", async () => {
+test("a rolling deployment trusts only the leader's member list", async () => {
   const { url } = await scriptedServer(answering(200, BLANK), answering(200, OF_LEADER));
   expect((await new RunningGroup(createClient({ url })).view()).members).toHaveLength(3);
 });
 
-test("a rolling deployment does not call a group without members healthy", async () => {
+test("a rolling deployment doesn't treat an empty member list as healthy", async () => {
   const views = [BLANK, OF_LEADER];
   const asked: string[] = [];
   const url = await serve((path) => {
@@ -50,7 +50,7 @@ test("a rolling deployment does not call a group without members healthy", async
   expect(asked).toHaveLength(3);
 });
 
-test("a deployment does not trust the versions of a minority", async () => {
+test("a deployment fails if only a minority of voters report their versions", async () => {
   const { tables, log, messages } = VERSIONS;
   const versions = { tables: tables.newest, log: log.newest, messages: messages.newest, rules: 1 };
   const url = await serve((path) => {
@@ -61,7 +61,7 @@ test("a deployment does not trust the versions of a minority", async () => {
   await expect(checkRunning(url)).rejects.toThrow("Only 1 of 3 voters");
 });
 
-test("cluster --check fails if it has seen no replica", async () => {
+test("cluster --check fails if it finds no replicas", async () => {
   const url = await serve((path) =>
     answering(200, path.endsWith("/cluster") ? BLANK : { status: "healthy", raft: {} }),
   );
@@ -70,7 +70,7 @@ test("cluster --check fails if it has seen no replica", async () => {
   );
 });
 
-test("a removal with an unknown outcome is not reported as not done", async () => {
+test("a removal with an unknown outcome warns that it may have taken effect", async () => {
   const url = await serve(() => failing(504, "commit-outcome-unknown", false));
   await expect(troika("cluster", "remove", "coordinator-2", "--url", url)).rejects.toThrow(
     "may still have taken effect",
@@ -101,7 +101,7 @@ test.for<[string, boolean, Answer]>([
   expect(errors.includes("troika token admin --rotate --overlap 0")).toBe(isDue);
 });
 
-test("removing a restored first host names each admin that works elsewhere", async () => {
+test("removing a restored first host lists each admin token that is still valid elsewhere", async () => {
   const items = [
     { name: "admin", source: "cluster" },
     { name: "admin-2", source: "variable", hosts: NAMES },
@@ -112,7 +112,10 @@ test("removing a restored first host names each admin that works elsewhere", asy
   expect(errors.match(/\S+(?= --rotate)/g)).toEqual(["admin", "admin-2"]);
 });
 
-/** One of three hosts of 0.8.0, which lists only its own file, and accepts every change. */
+/**
+ * Fakes one host of a three-host cluster on 0.8.0. It lists only the tokens in its own file, and accepts
+ * every change.
+ */
 async function olderHost(...names: readonly string[]) {
   const items = names.map((name) => ({ name, role: "operator", source: "variable" }));
   const replicas = NAMES.map((name) => ({ address: `https://${name}:9443` }));
@@ -129,7 +132,9 @@ async function olderHost(...names: readonly string[]) {
   return { url, changes: () => seen.filter(({ method }) => method === "PUT") };
 }
 
-test("a host of 0.8.0 is not asked to spread a secret of its file", async ({ onTestFinished }) => {
+test("tokens in a 0.8.0 host's file can't be rotated or moved into the cluster", async ({
+  onTestFinished,
+}) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-tokens-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const file = join(directory, "tokens.json");
@@ -140,7 +145,7 @@ test("a host of 0.8.0 is not asked to spread a secret of its file", async ({ onT
   expect(changes()).toEqual([]);
 });
 
-test("the rotated token of a backup job must not be saved on its host", async () => {
+test("rotating a backup job's token warns against saving the new one on its host", async () => {
   const name = "nightly-backup-coordinator-2";
   const items = [{ name, role: "backup", source: "variable", hosts: ["coordinator-2"] }];
   const lists = { items, unchecked_hosts: [], may_survive_on: [] };
@@ -151,7 +156,7 @@ test("the rotated token of a backup job must not be saved on its host", async ()
   expect(errors).toContain("don't save the new token there");
 });
 
-test("an old host that reports no founding is not overlooked while this host is down", async () => {
+test("an old host that reports no founding ID is still detected while this host is down", async () => {
   const root = mkdtempSync(join(tmpdir(), "troika-restored-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const { host, hosts, admin } = pathsIn(root);

@@ -1,4 +1,6 @@
-/** What the first deployment must never do to a cluster that exists. No cluster runs here. */
+/**
+ * Tests the guards that keep first-time setup from damaging an existing cluster. These tests run no cluster.
+ */
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
@@ -12,7 +14,10 @@ const RUNNING: Deployed = { replicas: ["REPLICA"], vars: {}, secrets: ["TROIKA_T
 const [OWN, SECOND] = ["troika-files-0123456789ab", "troika-files-ba9876543210"];
 const SKIP = "--skip-version-check";
 
-/** Returns a function that deploys to an account with this script, and rejects with the arguments of its upload. */
+/**
+ * Creates a project whose `attempt` function deploys over the given existing script. If it reaches the
+ * upload, it rejects with "uploads" and wrangler's arguments.
+ */
 async function projectWith(bucket: string | undefined) {
   const project = await openProject("tiny");
   const { root } = project;
@@ -31,7 +36,7 @@ async function projectWith(bucket: string | undefined) {
   return { ...project, attempt };
 }
 
-test("a script that has a deployment is not missing, even if its version is not found", LONG, async () => {
+test("a deployed script isn't treated as missing when its version can't be found", LONG, async () => {
   const { account, deploy } = await openProject("tiny");
   account.scripts.set("troika", [{ type: "durable_object_namespace", name: "REPLICA" }]);
   account.refusal = (method, url) =>
@@ -39,19 +44,19 @@ test("a script that has a deployment is not missing, even if its version is not 
   await expect(deploy()).rejects.toThrow("could not read the bindings");
 });
 
-test("a refusal of the API is not taken for a missing script", LONG, async () => {
+test("an API error isn't mistaken for a missing script", LONG, async () => {
   const { root, account, deploy } = await openProject("tiny");
   account.refusal = () => 10_000;
   await expect(deploy()).rejects.toThrow("could not read the bindings");
   expect(existsSync(join(root, "troika-admin"))).toBe(false);
 });
 
-test("a running cluster never gets a new operator in place of its tokens", LONG, async () => {
+test("a running cluster's tokens are never replaced with a new operator token", LONG, async () => {
   const { attempt } = await projectWith(OWN);
   await expect(attempt({ ...RUNNING, bucket: OWN })).rejects.toThrow("set TROIKA_URL");
 });
 
-test("a repeat keeps the tokens that were added to its file after the interruption", LONG, async () => {
+test("a rerun keeps tokens that were added to the file after the interruption", LONG, async () => {
   const { root, read, attempt } = await projectWith(OWN);
   await expect(attempt(undefined)).rejects.toThrow("uploads");
   await troika("token", "ops", "operator", "--file", join(root, "troika-admin/tokens.json"));
@@ -60,7 +65,7 @@ test("a repeat keeps the tokens that were added to its file after the interrupti
   expect(read("troika-admin/tokens.json")).toBe(before);
 });
 
-test("no Worker gets the bucket that was added for another one", LONG, async () => {
+test("a Worker is never bound to a bucket that was created for another Worker", LONG, async () => {
   const { attempt } = await projectWith("rehearsal-files-0123456789ab");
   for (const deployed of [undefined, RUNNING])
     await expect(attempt(deployed, SKIP)).rejects.toThrow("would delete each other's files");
@@ -73,10 +78,14 @@ test.for([
   ["no bucket", undefined, "would lose its files"],
   ["the bucket of a colleague's interrupted run", SECOND, "would lose its files"],
   ["a bucket that the user has chosen", "moved", "uploads"],
-] as const)("a Worker with an added bucket is deployed with %s", LONG, async ([, bucket, outcome]) => {
-  const { attempt } = await projectWith(bucket);
-  await expect(attempt({ ...RUNNING, bucket: OWN }, SKIP)).rejects.toThrow(outcome);
-});
+] as const)(
+  "the bucket check handles redeploying a Worker with %s in place of its generated bucket",
+  LONG,
+  async ([, bucket, outcome]) => {
+    const { attempt } = await projectWith(bucket);
+    await expect(attempt({ ...RUNNING, bucket: OWN }, SKIP)).rejects.toThrow(outcome);
+  },
+);
 
 const BARE: Deployed = { ...RUNNING, secrets: [] };
 const withBinding = (type: string, name: string) =>

@@ -1,4 +1,4 @@
-/** `troika deploy` without a flag, for a cluster that has no tokens yet. */
+/** Tests a plain `troika deploy` for a cluster that has no tokens yet. */
 import { exec, execFileSync } from "node:child_process";
 import { existsSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ async function expectOperator({ read }: CloudflareProject, script = "troika"): P
   expect(await createClient({ url, token }).session()).toMatchObject({ token: "admin", role: "operator" });
 }
 
-test("each step can fail and be repeated, with one token and one bucket in the end", LONG, async () => {
+test("retrying after a failure at each step creates only one token and one bucket", LONG, async () => {
   const project = await openProject("tiny");
   const { root, account, calls, deploy, read } = project;
   const failing = (method: string, path: RegExp) => {
@@ -31,7 +31,7 @@ test("each step can fail and be repeated, with one token and one bucket in the e
     .trimEnd()
     .replaceAll("\n", "\r\n");
   writeFileSync(join(root, "wrangler.toml"), configuration);
-  // Another cluster is not asked, and gets no token.
+  // The deployment must not contact this unrelated cluster or send it a token.
   vi.stubEnv("TROIKA_URL", addressOf("production"));
 
   failing("POST", /r2/);
@@ -39,7 +39,7 @@ test("each step can fail and be repeated, with one token and one bucket in the e
   const token = read("troika-admin/token");
   failing("PUT", /scripts/);
   await expect(deploy()).rejects.toThrow("wrangler failed");
-  // As if the run had ended between the creation of the bucket and the change of the file.
+  // Simulate an interruption between creating the bucket and updating wrangler.toml.
   writeFileSync(join(root, "wrangler.toml"), configuration);
   failing("POST", /subdomain/);
   await expect(deploy()).rejects.toThrow("wrangler failed");
@@ -61,7 +61,7 @@ test("each step can fail and be repeated, with one token and one bucket in the e
 });
 
 test(
-  "a rehearsal never shares the bucket, and no checkout drops it or replaces the tokens",
+  "a trial deployment never shares the bucket, and no checkout can drop it or replace the tokens",
   LONG,
   async () => {
     const project = await openProject("tiny");
@@ -84,7 +84,8 @@ test(
     await expect(deploy()).rejects.toThrow("would lose its files");
     expect(account.variables("troika").TROIKA_TOKENS).toBe(TROIKA_TOKENS);
 
-    // In another account, the folder has the only copy of a running cluster's token.
+    // Simulate using the wrong account. The admin directory must survive, because it holds the only copy of a
+    // running cluster's token.
     account.scripts.clear();
     await expect(deploy()).rejects.toThrow("Check that wrangler uses the right account");
     await expectOperator(project);
@@ -92,7 +93,7 @@ test(
 );
 
 test(
-  "without R2 it stops until a rerun, and an unfinished folder never replaces a colleague's cluster",
+  "setup can be rerun after enabling R2, and an unfinished setup never replaces a colleague's cluster",
   LONG,
   async () => {
     const project = await openProject("tiny");
@@ -122,7 +123,7 @@ test(
 );
 
 test(
-  "--rolling gives all scripts one token and one bucket, and the printed uploads reach each",
+  "--rolling gives all scripts the same token and bucket, and the printed commands update each script",
   LONG,
   async () => {
     const project = await openProject("tiny");

@@ -1,4 +1,4 @@
-/** The flags and short forms that save a user a script. */
+/** Tests the CLI's convenience flags and shorthands. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -43,7 +43,7 @@ async function nextLease(circuit: string) {
   return { ...lease, worker };
 }
 
-test("the flags of submit become options, and the tag of a second run finds the cached task", async () => {
+test("submit's flags become task options, and resubmitting adds the new tag to the existing task", async () => {
   const flags = ["--priority", "-5", "--max-attempts", "2", "--max-runtime", "90", "--delay", "600"];
   const deadline = "2099-01-31T12:00:00.000Z";
   const task_id = await submitted(
@@ -73,7 +73,7 @@ test("the flags of submit become options, and the tag of a second run finds the 
   );
 });
 
-test("submit --name names the task, and is refused where the name would be lost", async () => {
+test("submit --name names the task, and is rejected where the name would be lost", async () => {
   const task_id = await submitted("noop", '{"data":"n","name":"own"}', "--name", "block 7", "--delay", "600");
   expect(await output("tasks", "--name", "block 7")).toContain(task_id);
   for (const [wrong, message] of [
@@ -87,7 +87,7 @@ test("submit --name names the task, and is refused where the name would be lost"
     await expect(run("submit", "noop", ...wrong)).rejects.toThrow(message);
 });
 
-test("tasks ID shows what a program's output must be", async () => {
+test("tasks ID shows a program's expected output", async () => {
   await client.circuits.put("guest", { system: "risc0", image_id: `0x${"11".repeat(32)}` });
   for (const condition of [{ prefix: "0x6b" }, { sha256: `0x${"ab".repeat(32)}` }]) {
     const task_id = await submitted("guest", JSON.stringify({ input: {}, expect: condition }));
@@ -95,7 +95,7 @@ test("tasks ID shows what a program's output must be", async () => {
   }
 });
 
-test("a short id names one task, and an ambiguous one changes none", async () => {
+test("a short ID selects one task, and an ambiguous one is rejected", async () => {
   const [one, other] = [await submitted("noop", '{"data":"c"}'), await submitted("noop", '{"data":"d"}')];
   await expect(run("cancel", one.slice(0, 4))).rejects.toThrow(/^Several tasks match/);
   await expect(run("cancel", "ffffffff")).rejects.toThrow('No task ID matches "ffffffff"');
@@ -107,7 +107,7 @@ test("a short id names one task, and an ambiguous one changes none", async () =>
   });
 });
 
-test("a dry run shows a mistake and leaves the name free, and a test then adds the circuit from its files", async () => {
+test("a dry run reports mistakes without taking the name, so addCircuit can still register it", async () => {
   const files = ["--wasm", wasm, "--zkey", zkey, "--artifact", `names=${sym}`, "--dry-run"];
   expect(await output("circuits", "add", "mul", ...files, "--unchecked")).toMatch(
     /^mul would be registered.*Warning: No public signal comes from the input.*no name was taken\.\n$/s,
@@ -129,7 +129,7 @@ test("a dry run shows a mistake and leaves the name free, and a test then adds t
   expect(await output("circuits", "show", "preimage")).toMatch(/^example +\{"preimage":/m);
 });
 
-test("an external circuit is announced with its files, and a dry run knows whether its name is free", async () => {
+test("adding an external circuit lists its files, and a dry run checks that the name is available", async () => {
   const add = (name: string, file: string, ...more: readonly string[]) =>
     output("circuits", "add", name, "--external", "--artifact", `program=${file}`, ...more);
   expect(await add("outside", sym)).toMatch(
@@ -146,7 +146,7 @@ test("a built-in circuit cannot be removed, and the command says why", async () 
   await expect(run("circuits", "remove", "merkle")).rejects.toThrow(/merkle is a built-in circuit.*pause it/);
 });
 
-test("submit --out saves the proof, an option beside a bare input gets a warning, and proof prints calldata", async () => {
+test("submit --out saves the proof, an option inside a bare input causes a warning, and proof prints calldata", async () => {
   const out = join(cluster.directory, "my proof");
   const submitting = run("submit", "mul", '{"p":2,"s":3,"max_attempts":1}', "--out", out);
   const { task_id, lease_id, worker } = await nextLease("mul");
@@ -158,7 +158,7 @@ test("submit --out saves the proof, an option beside a bare input gets a warning
   expect(calldata[3].map((word: string) => String(BigInt(word)))).toEqual(public_inputs);
 });
 
-test("an external circuit needs no file, its traceback keeps its lines, and a small result has a size", async () => {
+test("an external circuit needs no files, tracebacks keep their line breaks, and a small result's size is shown", async () => {
   await output("circuits", "add", "stark", "--external");
   const failing = run("submit", "stark", "{}");
   failing.catch(() => undefined);
@@ -179,7 +179,7 @@ test("an external circuit needs no file, its traceback keeps its lines, and a sm
   expect(await proving).toMatch(/result +32\.0 kB/);
 });
 
-test("expect beside a bare input is refused before anything is sent", async () => {
+test("`expect` inside a bare input is rejected before anything is sent", async () => {
   await expect(run("submit", "mul", '{"p":2,"s":3,"expect":{"p":2}}')).rejects.toThrow(
     `The input has "expect" among the circuit's inputs, where it would have no effect. Write {"input":{…},"expect":…}.`,
   );
@@ -202,14 +202,14 @@ test("a task whose parent has failed shows the error of that parent", async () =
   expect(await output("tasks", task_id)).toMatch(/parent-failed.*\n +Its error: crash: no room/);
 });
 
-test("the headline of a traceback has its first and its last line, within the limit", () => {
+test("a traceback's headline keeps the first and last lines within the length limit", () => {
   expect(headline(TRACEBACK)).toBe("Traceback (most recent call last): … MemoryError: no room");
   expect(headline(`${"a".repeat(99)}\nb\n${"c".repeat(99)}`, 33)).toBe(
     `${"a".repeat(9)}… … ${"c".repeat(19)}…`,
   );
 });
 
-test("the help of pool names every variable that a pool reads", async () => {
+test("pool --help lists every environment variable that a pool reads", async () => {
   const read = new Set<string>();
   readPoolConfiguration(new Proxy({}, { get: (_, name) => void read.add(String(name)) }));
   read.delete("MASTER_URL");
@@ -219,7 +219,7 @@ test("the help of pool names every variable that a pool reads", async () => {
   await expect(run("pool", "--circuits", "")).rejects.toThrow("--circuits is empty.");
 });
 
-test("pool finds the local cluster on any port, and its flags win over its variables", async () => {
+test("pool finds the local cluster on any port, and flags override environment variables", async () => {
   const state = join(cluster.directory, "state");
   const lock = takeLock(join(state, "1"), { router_url: cluster.url, members: [], log_directory: state });
   onTestFinished(() => lock.release());
@@ -238,7 +238,7 @@ test("pool finds the local cluster on any port, and its flags win over its varia
   expect(worker.circuits).toEqual(["preimage"]);
 });
 
-test("a syntax error in wrangler.toml is refused with file and line before wrangler starts", async () => {
+test("a syntax error in wrangler.toml is reported with its file and line before wrangler starts", async () => {
   const root = join(cluster.directory, "project");
   mkdirSync(root);
   writeFileSync(

@@ -1,4 +1,4 @@
-/** The lock of a folder in which no file can be created. Mounting such a folder needs root. */
+/** Tests locking a directory in which files can't be created. Mounting one requires root. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,8 +18,11 @@ function lockOnDisk(context: TestContext, options: string) {
 test.for([
   ["has room for only one more file", "nr_inodes=2", "no space left"],
   ["is read-only", "ro", "It is busy."],
-] as const)("two commands never work at once in a folder that %s", async ([, options, reason], context) => {
-  const locked = lockOnDisk(context, options);
-  await expect(locked(locked)).rejects.toThrow(reason);
-  expect(await locked()).toBe("done");
-});
+] as const)(
+  "two commands never run concurrently in a directory that %s",
+  async ([, options, reason], context) => {
+    const locked = lockOnDisk(context, options);
+    await expect(locked(locked)).rejects.toThrow(reason);
+    expect(await locked()).toBe("done");
+  },
+);

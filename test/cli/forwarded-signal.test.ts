@@ -4,7 +4,9 @@ import { createInterface } from "node:readline";
 import { describe, expect, type TestContext, test } from "vitest";
 import { statOf } from "../../process/proc.ts";
 
-/** Prints what it makes of each SIGINT. Its clock advances by two seconds after each one. */
+/**
+ * A script that prints its state after each SIGINT. Each signal also advances its fake clock by two seconds.
+ */
 const PROGRAM = `
   const { listenForStop } = await import(${JSON.stringify(new URL("../../process/stop-signal.ts", import.meta.url).href)});
   let [now, state] = [0, "draining"];

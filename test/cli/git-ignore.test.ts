@@ -24,25 +24,25 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(project, { recursive: true }));
 
-test("the folders of a token, of hosts and of a local cluster", async () => {
+test("Git ignores the directories of a token, of hosts and of a local cluster", async () => {
   const flags = ["--file", at("tokens.json"), "--url", "https://troika.example"];
   await troika("token", "gpu-1", "prover", "--out", at("gpu-1"), ...flags);
   await troika("hosts", "init", at("hosts"), "--name", "coordinator-1=https://127.0.0.1:9443");
   const layout = layoutOf({ stateRoot: at("state"), replicas: 1, port: 8080, https: false });
   requireDirectory(layout);
   openState(layout);
-  // The file of tokens has only their hashes.
+  // tokens.json contains only hashes, so it is safe to commit.
   expect(staged()).toEqual(["own.txt", "tokens.json"]);
 });
 
-test("hosts in the project's own folder, whose .gitignore keeps its lines", async () => {
+test("Git ignores hosts created in the project root, and existing .gitignore rules are preserved", async () => {
   writeFileSync(at(".gitignore"), "*.log");
   writeFileSync(at("own.log"), "");
   await troika("hosts", "init", project, "--name", "coordinator-1=https://127.0.0.1:9443");
   expect(staged()).toEqual([".gitignore", "own.txt"]);
 });
 
-test("a backup, in a new folder and in the project's own", async ({ onTestFinished }) => {
+test("Git ignores a backup, both in a new directory and in the project root", async ({ onTestFinished }) => {
   const cluster = await startCluster();
   onTestFinished(() => cluster.stop());
   await ready(cluster);

@@ -1,6 +1,6 @@
 /**
- * Guarded programs, with real processes: whichever process is killed, no process keeps running. A program and its child
- * have a unique argument, by which the test finds processes that still run.
+ * Tests guarded programs with real processes: killing any one process must leave no orphans. The program and
+ * its child carry a unique argument, so that the tests can find any survivors.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -25,7 +25,7 @@ afterEach(() => {
   for (const { pid } of marked()) process.kill(pid, "SIGKILL");
 });
 
-/** A program that starts a child, says so, and lives until it is ended. */
+/** Returns a program that spawns a child, prints `up` and its own PID, and runs until it is killed. */
 function program(
   more: { readonly stubborn?: boolean; readonly nice?: number; readonly grace_ms?: number } = {},
 ): Program {
@@ -60,7 +60,7 @@ async function nothingLeft(): Promise<void> {
   }
 }
 
-/** The process id that the program printed. */
+/** Waits for the program to start, and returns its PID. */
 async function up(output: Readable): Promise<number> {
   for await (const line of createInterface({ input: output })) {
     const [word, pid] = line.split(" ");
@@ -69,7 +69,7 @@ async function up(output: Readable): Promise<number> {
   throw new Error("the program did not come up");
 }
 
-test("ending a program also ends its children", async () => {
+test("stopping a program also stops its children", async () => {
   const guarded = startGuarded(program());
   await up(guarded.stdout);
   expect(marked().filter(({ guard }) => !guard)).toHaveLength(2);
@@ -85,7 +85,7 @@ test("a program that ignores SIGTERM is killed after the grace period", async ()
   expect(marked()).toEqual([]);
 });
 
-test("the children of a killed program end too", async () => {
+test("killing a program also terminates its children", async () => {
   const guarded = startGuarded(program());
   process.kill(await up(guarded.stdout), "SIGKILL");
   expect(await guarded.ended).toEqual({ code: null, signal: "SIGKILL" });
@@ -101,7 +101,8 @@ test.runIf(process.platform === "linux")(
     };
     const guarded = startGuarded(program());
     const pid = await up(guarded.stdout);
-    // Node handles this child's output and exit in one turn, and then collects every child that has ended by then.
+    // Node handles this child's output and exit in one event loop iteration, and then reaps every child that
+    // has exited by then.
     const other = spawn("echo");
     other.stdout.once("data", () => {
       process.kill(pid, "SIGKILL");
@@ -113,12 +114,12 @@ test.runIf(process.platform === "linux")(
 );
 
 test.runIf(process.platform === "linux")(
-  "a release never overtakes an earlier signal to the guard",
+  "the guard handles an earlier signal before a release message",
   async () => {
     const guarded = startGuarded({ ...program(), command: "true", args: [], lingers: true });
     const { guard = Number.NaN } = guarded;
     expect(await guarded.lingering).toBe(true);
-    // The guard then finds both the signal and the message when it wakes up.
+    // Suspend the guard, so that both the signal and the message are pending when it resumes.
     process.kill(guard, "SIGSTOP");
     await expect
       .poll(() => execFileSync("ps", ["-o", "stat=", "-p", `${guard}`], { encoding: "utf8" }))
@@ -130,7 +131,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-test("if a guard is killed, the launcher ends the programs that it guarded", async () => {
+test("if a guard is killed, the launcher terminates the programs that it guarded", async () => {
   const guarded = startGuarded(program());
   await up(guarded.stdout);
   await expect.poll(() => guarded.group()).toBeDefined();
@@ -174,14 +175,14 @@ function launch(): ReturnType<typeof spawn> {
   return spawn(process.execPath, ["--no-warnings", "-e", script], { stdio: ["ignore", "pipe", "inherit"] });
 }
 
-test("all guarded programs end when their launcher is killed", async () => {
+test("all guarded programs exit when their launcher is killed", async () => {
   const launcher = launch();
   await up(launcher.stdout as Readable);
   launcher.kill("SIGKILL");
   await nothingLeft();
 });
 
-test("all guarded programs end when their launcher is killed during its start", async () => {
+test("all guarded programs exit when their launcher is killed during startup", async () => {
   for (const after_ms of [40, 80, 120, 160, 200]) {
     const launcher = launch();
     await sleep(after_ms);
@@ -192,7 +193,7 @@ test("all guarded programs end when their launcher is killed during its start", 
 });
 
 test.each([{}, { NODE_COMPILE_CACHE: "/dev/null" }])(
-  "a program gets exactly its environment: %j",
+  "a program receives exactly the specified environment: %j",
   async (env) => {
     const { stdout } = startGuarded({ ...program(), command: "/usr/bin/env", args: [], env });
     const lines = Object.entries(env).map(([name, value]) => `${name}=${value}\n`);

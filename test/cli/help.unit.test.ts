@@ -8,7 +8,9 @@ import { createProgram, run } from "../../cli/program.ts";
 
 const tree = (command: Command): readonly Command[] => [command, ...command.commands.flatMap(tree)];
 
-/** Returns what the program prints, or `accepted` in place of the command's work. */
+/**
+ * Runs the CLI with each command's action replaced by a stub that prints `accepted`, and returns the output.
+ */
 async function outcomeOf(...argv: readonly string[]): Promise<string> {
   const program = await createProgram(argv[0]);
   let text = "";
@@ -21,7 +23,7 @@ async function outcomeOf(...argv: readonly string[]): Promise<string> {
   return text;
 }
 
-test.each(Object.keys(EXAMPLES))("the help of %s ends with examples that it accepts", async (name) => {
+test.each(Object.keys(EXAMPLES))("%s --help ends with valid examples", async (name) => {
   const [, examples = ""] = (await outcomeOf(name, "--help")).split("\nExamples:\n");
   for (const line of examples.trimEnd().split("\n")) {
     const [program, ...argv] = line.trim().split(" ");
@@ -29,7 +31,7 @@ test.each(Object.keys(EXAMPLES))("the help of %s ends with examples that it acce
   }
 });
 
-test("the top page names the manual, and says that circuits are registered", async () => {
+test("the top-level help points to the manual, and mentions registering circuits", async () => {
   const help = await outcomeOf("--help");
   expect(existsSync(/Documentation: (.*)/.exec(help)?.[1] ?? "")).toBe(true);
   expect(help).toMatch(/^ +circuits .*register/m);

@@ -1,4 +1,4 @@
-/** `troika hosts init`: what it writes, keeps and refuses. */
+/** Tests the files that `troika hosts init` writes, what a rerun preserves, and its input validation. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-/** Returns the warnings. */
+/** Runs `hosts init`, and returns its warnings. */
 async function hostsInit(...args: readonly string[]): Promise<string> {
   return (await troika("hosts", "init", join(directory, "hosts"), ...args)).errors;
 }
@@ -42,7 +42,7 @@ async function tokensFile(): Promise<string> {
 }
 
 describe("hosts init", () => {
-  test("gives each two hosts a key that no other host has, and each host a certificate for its address", async () => {
+  test("gives each pair of hosts a unique key, and each host a certificate for its address", async () => {
     await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
     const keys = NAMES.map((name) => readSettings(host(name)).keys);
     for (const [at, name] of NAMES.entries()) {
@@ -51,18 +51,18 @@ describe("hosts init", () => {
       expect(statSync(join(host(name), "host.json")).mode & 0o077).toBe(0);
     }
     expect(new Set(keys.flatMap((own) => NAMES.map((name) => own[name]))).size).toBe(6);
-    // For a host that is added later.
+    // Each host also has a key for a host that may be added later.
     expect(new Set(keys.map((own) => own["coordinator-4"])).size).toBe(3);
   });
 
-  test("makes git ignore the keys of the hosts and of their authority", async () => {
+  test("makes Git ignore the host keys and the CA key", async () => {
     await init((nth) => `http://127.0.0.${nth}:9443`);
     execFileSync("git", ["init", "-q"], { cwd: directory });
     const seen = execFileSync("git", ["status", "--porcelain"], { cwd: directory, encoding: "utf8" });
     expect(seen).toBe("");
   });
 
-  test("called again, keeps keys and tokens, and takes a new address", async () => {
+  test("keeps keys and tokens when rerun with new addresses", async () => {
     await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
     const before = readSettings(host("coordinator-1"));
     await init((nth) => `https://10.0.1.${nth}:9443`);
@@ -74,7 +74,7 @@ describe("hosts init", () => {
     expect(readVariables(join(host("coordinator-1"), "variables.json")).INPUT_RETENTION).toBe("until-proved");
   });
 
-  test("called again for one host, keeps the others and the name of the cluster: else it would found a cluster of its own", async () => {
+  test("keeps the other hosts and the cluster ID when rerun for one host", async () => {
     const settings = ["--cluster-id", "prod", "--public-port", "443"];
     await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile(), ...settings);
     await hostsInit("--name", "coordinator-1=https://10.0.1.1:9443");
@@ -91,7 +91,7 @@ describe("hosts init", () => {
     await expect(hostsInit("--cluster-id", "test")).rejects.toThrow(/belong to the cluster prod/);
   });
 
-  test("refuses addresses of other machines without TLS or without tokens", async () => {
+  test("requires TLS and tokens for non-loopback addresses", async () => {
     await expect(init((nth) => `http://10.0.0.${nth}:9443`)).rejects.toThrow(/must begin with https/);
     await expect(init((nth) => `https://10.0.0.${nth}:9443`)).rejects.toThrow(/needs an operator token/);
     await init((nth) => `http://127.0.0.${nth}:9443`);
@@ -105,7 +105,7 @@ describe("hosts init", () => {
     expect(await hostsInit()).toBe("");
   });
 
-  test("by the restore steps of the manual, keeps the trust of running pools and locks old hosts out", async () => {
+  test("keeps the CA that pools trust but locks out old hosts, when following the manual's restore steps", async () => {
     await init((nth) => `https://10.0.0.${nth}:9443`, "--variables", await tokensFile());
     const trusted = new X509Certificate(readFileSync(join(host("authority"), "ca.pem")));
     const old = readSettings(host("coordinator-1"));
@@ -124,7 +124,7 @@ describe("hosts init", () => {
     }
   });
 
-  test("refuses wrong addresses, ports, names and variables", async () => {
+  test("rejects invalid addresses, ports, names and settings", async () => {
     await expect(init(() => "https://127.0.0.1:9443")).rejects.toThrow(/same address/);
     await expect(init((nth) => `https://127.0.0.${nth}:99443`)).rejects.toThrow(/such as coordinator-1=/);
     const good = (nth: number) => `https://127.0.0.${nth}:9443`;
@@ -147,7 +147,7 @@ describe("hosts init", () => {
     );
   });
 
-  test("names a variable whose value is not in quotes", async () => {
+  test("reports a setting whose value isn't quoted", async () => {
     const file = join(directory, "wrong.json");
     writeFileSync(file, '{"PROFILE":"geo","LEASE_MS":30000}');
     await expect(init((nth) => `https://127.0.0.${nth}:9443`, "--variables", file)).rejects.toThrow(
@@ -193,14 +193,14 @@ test("git ignores the files with secrets that the guides write into a clone", as
   expect(stdout.trimEnd().split("\n")).toEqual(files);
 });
 
-test("a host does not start with an address of another machine without TLS", async () => {
+test("a host refuses to start if a remote peer's address doesn't use TLS", async () => {
   await init((nth) => `http://127.0.0.${nth}:9443`);
   const path = join(host("coordinator-1"), "host.json");
   writeFileSync(path, readFileSync(path, "utf8").replaceAll("127.0.0.2", "10.0.0.2"));
   expect(() => readSettings(host("coordinator-1"))).toThrow(/must begin with https/);
 });
 
-test("the router of a host learns the address for clients, which decides whether it may do without tokens", async () => {
+test("a host's router receives the public address, which determines whether tokens are required", async () => {
   await init((nth) => `https://127.0.0.${nth}:9443`);
   const own = host("coordinator-1");
   const settings = { ...readSettings(own), public: "https://10.0.0.1:8443" };
@@ -218,13 +218,13 @@ test("serve explains what is wrong with a path that isn't a host's directory", a
   await expect(troika("serve", host("coordinator-1/host.json"))).rejects.toThrow("is a file");
 });
 
-test("a host listens at its own address, and with the name localhost only on this machine", () => {
+test("a host binds to its IP address, to all interfaces for a DNS name, or to loopback for localhost", () => {
   expect(listeningAt("https://10.0.0.1:9443")).toEqual({ host: "10.0.0.1", port: 9443 });
   expect(listeningAt("https://one.example.com")).toEqual({ host: "*", port: 443 });
   expect(listeningAt("https://localhost:9443")).toEqual({ host: "localhost", port: 9443 });
 });
 
-test("the address of a new member must have TLS, unless it is on this machine: requests to it contain a key", () => {
+test("a new member's address must use TLS unless it is loopback, because peer requests carry a key", () => {
   const accepts = (address: string) =>
     memberAddition.safeParse({ node_id: "coordinator-4", address }).success;
   expect(["https://10.0.0.4:9443", "http://127.0.0.4:9443", "REPLICA_4"].filter(accepts)).toHaveLength(3);

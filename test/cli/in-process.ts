@@ -1,9 +1,9 @@
-/** Runs the command line in the process of the test, which saves the start of Node. */
+/** Runs the CLI inside the test process, to avoid Node's startup time. */
 import { vi } from "vitest";
 import { resolveSynonyms } from "../../cli/commands/synonyms.ts";
 import { createProgram, run } from "../../cli/program.ts";
 
-/** What the command printed. Rejects with its `Problem`. */
+/** Runs a command and returns its output. If the command fails, rejects with its `Problem`. */
 export async function troika(...typed: readonly string[]): Promise<{ output: string; errors: string }> {
   const printed = { output: "", errors: "" };
   const log = vi.spyOn(console, "log").mockImplementation((line = "") => {

@@ -1,4 +1,7 @@
-/** `troika init`: what it writes, keeps and refuses. test/package runs what it has written. */
+/**
+ * Tests the files that `troika init` writes, and how it treats existing ones. test/package runs the generated
+ * project.
+ */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,7 +18,7 @@ const read = (name: string): string => readFileSync(join(root, name), "utf8");
 const write = (name: string, text: string): void => writeFileSync(join(root, name), text);
 const settingsOf = (toml: string): readonly string[] => toml.match(/^[^#\n].*/gm) ?? [];
 
-test("the configuration has all settings of Troika's own, except for the build", async () => {
+test("the generated wrangler.toml matches Troika's own, except for the build section", async () => {
   await troika("init", root);
   const own = settingsOf(readFileSync(new URL("../../wrangler.toml", import.meta.url), "utf8"));
   expect(settingsOf(read("wrangler.toml"))).toEqual(
@@ -24,7 +27,7 @@ test("the configuration has all settings of Troika's own, except for the build",
   expect(read("wrangler.toml")).toContain('INPUT_RETENTION = "until-proved"');
 });
 
-test("a second call keeps what the user has changed, also in files saved on Windows", async () => {
+test("a rerun preserves the user's edits, even in files saved on Windows", async () => {
   write(".gitignore", "\uFEFFnode_modules\r\n.env");
   await troika("init", root);
   const ignored = read(".gitignore");
@@ -36,7 +39,7 @@ test("a second call keeps what the user has changed, also in files saved on Wind
 });
 
 test.each(["wrangler.toml", "wrangler.jsonc", "src/worker.ts"])(
-  "beside another program's %s, nothing is written",
+  "writes nothing if an unrelated %s exists",
   async (name) => {
     mkdirSync(join(root, "src"));
     write(name, "# theirs");
@@ -46,13 +49,13 @@ test.each(["wrangler.toml", "wrangler.jsonc", "src/worker.ts"])(
   },
 );
 
-test("a configuration in UTF-16 is refused, and not taken for that of another program", async () => {
+test("a UTF-16 configuration causes an encoding error, instead of being treated as unrelated", async () => {
   await troika("init", root);
   writeFileSync(join(root, "wrangler.toml"), `\uFEFF${read("wrangler.toml")}`, "utf16le");
   await expect(troika("init", root)).rejects.toThrow("Save it as UTF-8");
 });
 
-test("a folder that cannot be made is named", async () => {
+test("reports the path of a directory that can't be created", async () => {
   write("file", "");
   await expect(troika("init", join(root, "file", "queue"))).rejects.toThrow(/file.queue.* not a directory/);
 });

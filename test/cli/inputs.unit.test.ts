@@ -1,4 +1,4 @@
-/** Inputs and programs as users write them. */
+/** Tests how the CLI handles the various forms in which users write inputs and programs. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,11 +18,14 @@ test.each([
   ["groth16", "files", { input: { file_id: TASK } }],
   ["groth16", "after", { first: TASK }],
   ["groth16", "sealed", { envelope: "…" }],
-])("for %s, %s beside bare inputs is refused, and the error shows the right form", (system, field, value) => {
-  const circuit = { signals: [{ name: "winner" }] };
-  expect(check(system, { bids: [1], [field]: value }, circuit)).toThrow(`{"input":{…},"${field}":…}`);
-  expect(check(system, { input: { bids: [1] }, [field]: value })).not.toThrow();
-});
+])(
+  "for %s, %s inside a bare input is rejected, and the error shows the correct form",
+  (system, field, value) => {
+    const circuit = { signals: [{ name: "winner" }] };
+    expect(check(system, { bids: [1], [field]: value }, circuit)).toThrow(`{"input":{…},"${field}":…}`);
+    expect(check(system, { input: { bids: [1] }, [field]: value })).not.toThrow();
+  },
+);
 
 test.each([
   { n: 1, After: { first: TASK } },
@@ -30,11 +33,11 @@ test.each([
   { n: 1, Expect: { prefix: "0x01" } },
   { Sealed: { Envelope: "…" } },
   { Input: { n: 1 }, After: null, MaxAttempts: 0 },
-])("a misspelt field of a request is not taken for an input in %j", (given) => {
+])("a misspelled request field isn't mistaken for an input in %j", (given) => {
   expect(check("sp1", given)).toThrow("where it would have no effect");
 });
 
-test("an input that only resembles a field of a request is sent, and an item of a batch is a request", () => {
+test("an input that only resembles a request field is sent, and a batch item is treated as a request", () => {
   expect(check("sp1", { tag: "a", file: "b", after_block: 1, input_id: 2 })()).toEqual([]);
   expect(check("sp1", { inputs: { n: 1 } })()).toEqual([expect.stringContaining("inputs is being sent as")]);
   expect(check("sp1", { circuit: "block", input: {}, After: null }, { name: "block" })()).toEqual([]);
@@ -51,7 +54,7 @@ test("a circuit may have an input called expect, and a request with files needs 
   ).not.toThrow();
 });
 
-test("the whole output of noir_wasm gives the same file as its program alone", async () => {
+test("noir_wasm's full output produces the same file as its `program` field alone", async () => {
   const folder = mkdtempSync(join(tmpdir(), "troika-noir-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const program = { bytecode: "H4sI", abi: { parameters: [] } };

@@ -1,6 +1,7 @@
 /**
- * Runs the commands of the README as processes and checks their output, their exit codes and that all their processes
- * end. Wrangler, replicas and proofs are real; the state directory and the ports are separate.
+ * Runs the README's commands as child processes, and checks their output and exit codes, and that they leave
+ * no processes behind. Wrangler, the replicas and the proofs are real, but use their own state directory and
+ * ports.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -52,7 +53,7 @@ function start(...flags: readonly string[]): Command {
   return troika("start", "--state", state, "--port", String(port), "--threads", "1", ...flags);
 }
 
-/** Runs to its end: exit code and everything it printed. */
+/** Runs a command to completion, and returns its exit code and output. */
 async function run(
   ...args: readonly string[]
 ): Promise<{ readonly code: number | null; readonly output: string }> {
@@ -79,7 +80,10 @@ function poolLog(): string {
   return existsSync(path) ? readFileSync(path, "utf8") : "";
 }
 
-/** What is left of this test's clusters: wrangler and its guard carry the state directory, pools log who they are. */
+/**
+ * Lists the processes left over from this file's clusters. Wrangler and its guard have the state directory in
+ * their arguments, and pools log their PIDs.
+ */
 function left(): readonly string[] {
   const rows = execFileSync("ps", ["-A", "-ww", "-o", "pid=,args="], { encoding: "utf8" }).split("\n");
   const pools = new Set([...poolLog().matchAll(/ started .* pid=(\d+)$/gm)].map(([, pid]) => pid));
@@ -101,7 +105,7 @@ beforeAll(async () => {
   state = mkdtempSync(join(tmpdir(), "troika-launcher-"));
   port = await freeClusterPort();
 });
-/** What a failed test leaves would make the next one fail as well. */
+/** Stop leftover processes, so that a failed test doesn't break the next one. */
 afterEach(async () => {
   for (const child of processes.splice(0)) if (child.exitCode === null) child.kill("SIGTERM");
   await nothingLeft();
@@ -109,7 +113,7 @@ afterEach(async () => {
 afterAll(() => rmSync(state, { recursive: true, force: true }));
 
 test(
-  "the demo proves the sample task, prints each step, exits with 0 and ends all its processes",
+  "the demo proves the sample task, prints each step, exits with 0 and leaves no processes behind",
   LONG,
   async () => {
     const { code, output } = await run(
@@ -158,7 +162,7 @@ test("commands report that no cluster is running", async () => {
 });
 
 test.runIf(process.platform === "linux").each(["SIGTERM", "SIGKILL"] as const)(
-  "all processes of npm start end when only npm receives %s",
+  "all processes of npm start exit when only npm receives %s",
   async (signal) => {
     const flags = ["--state", state, "--port", String(port), "--replicas", "1", "--no-pool"];
     const npm = spawn("npm", ["start", "--", ...flags], { cwd: join(TROIKA, "../.."), stdio: "ignore" });
@@ -172,7 +176,7 @@ test.runIf(process.platform === "linux").each(["SIGTERM", "SIGKILL"] as const)(
 );
 
 test(
-  "a new state has its files on the disk and no traces, and an older state keeps the emulated R2",
+  "a new state directory uses the disk store and records no traces, and an older one keeps the emulated R2",
   LONG,
   async () => {
     const persisted = join(state, "1", "state");
@@ -196,7 +200,7 @@ test(
   },
 );
 
-test("with --apart each replica has a process: writes go on when that of the leader is killed", async () => {
+test("--apart runs each replica in its own process, and writes continue when the leader's is killed", async () => {
   const cluster = start("--apart", "--no-pool");
   await until("ready", () => cluster.output().includes("Try next"), cluster);
   const client = createClient({ url: `http://127.0.0.1:${port}` });
@@ -218,66 +222,72 @@ test("with --apart each replica has a process: writes go on when that of the lea
   expect(left()).toEqual([]);
 });
 
-test("a cluster accepts commands, keeps its state after kill -9 and ends at SIGTERM", LONG, async () => {
-  const first = start();
-  await until("ready for commands", () => first.output().includes("Try next"), first);
-  expect(first.output()).toContain("on 3 of 3 replicas");
-  // wrangler built the Worker again, and held all requests meanwhile.
-  const now = new Date();
-  for (const file of ["src/dashboard/main.tsx", "wrangler.toml"]) utimesSync(join(ROOT, file), now, now);
+test(
+  "a cluster accepts commands, keeps its state after kill -9 and shuts down on SIGTERM",
+  LONG,
+  async () => {
+    const first = start();
+    await until("ready for commands", () => first.output().includes("Try next"), first);
+    expect(first.output()).toContain("on 3 of 3 replicas");
+    // Touching these files must not make wrangler rebuild the Worker, because a rebuild blocks all requests.
+    const now = new Date();
+    for (const file of ["src/dashboard/main.tsx", "wrangler.toml"]) utimesSync(join(ROOT, file), now, now);
 
-  const metrics = (host: string) => fetch(`http://${host}:${port + 9}/metrics`);
-  expect((await metrics("127.0.0.1")).status).toBe(200);
-  // The pool's metrics were open to the network.
-  for (const { address, family, internal } of Object.values(networkInterfaces()).flatMap((all) => all ?? []))
-    if (!internal && family === "IPv4") await expect(metrics(address)).rejects.toThrow("fetch failed");
+    const metrics = (host: string) => fetch(`http://${host}:${port + 9}/metrics`);
+    expect((await metrics("127.0.0.1")).status).toBe(200);
+    // The pool's metrics must not be reachable from the network.
+    for (const { address, family, internal } of Object.values(networkInterfaces()).flatMap(
+      (all) => all ?? [],
+    ))
+      if (!internal && family === "IPv4") await expect(metrics(address)).rejects.toThrow("fetch failed");
 
-  const second = start();
-  expect(await second.exit).toBe(1);
-  expect(second.output()).toContain(
-    `A cluster is already running on ${state}/3 (process ${first.process.pid}`,
-  );
+    const second = start();
+    expect(await second.exit).toBe(1);
+    expect(second.output()).toContain(
+      `A cluster is already running on ${state}/3 (process ${first.process.pid}`,
+    );
 
-  // A local cluster holds an election after a pause of 300 ms, and has no leader meanwhile.
-  const table = await eventually("the status shows a leader", async () => {
-    const { output } = await run("status", "--state", state);
-    return output.includes(" leader ") && output;
-  });
-  expect(table).toMatch(/coordinator-1 .*\n.*coordinator-2 .*\n.*coordinator-3 /);
-  expect(table.match(/ leader /g)).toHaveLength(1);
-  expect(table).toMatch(/pool-\S+ +active +0\/1 +merkle/);
+    // A local cluster holds an election after a pause of 300 ms, and has no leader meanwhile.
+    const table = await eventually("the status shows a leader", async () => {
+      const { output } = await run("status", "--state", state);
+      return output.includes(" leader ") && output;
+    });
+    expect(table).toMatch(/coordinator-1 .*\n.*coordinator-2 .*\n.*coordinator-3 /);
+    expect(table.match(/ leader /g)).toHaveLength(1);
+    expect(table).toMatch(/pool-\S+ +active +0\/1 +merkle/);
 
-  expect(await run("stop", "coordinator-2", "--state", state)).toMatchObject({
-    code: 0,
-    output: expect.stringMatching(/^coordinator-2 is stopped, .*; coordinator-[13] is the leader\.\n$/),
-  });
-  expect((await run("status", "--state", state)).output).toMatch(/coordinator-2 +stopped/);
-  const stopped = await fetch(`http://127.0.0.1:${port + 11}/health`);
-  expect(stopped.status).toBe(503);
-  expect(await stopped.json()).toMatchObject({ code: "replica-stopped" });
+    expect(await run("stop", "coordinator-2", "--state", state)).toMatchObject({
+      code: 0,
+      output: expect.stringMatching(/^coordinator-2 is stopped, .*; coordinator-[13] is the leader\.\n$/),
+    });
+    expect((await run("status", "--state", state)).output).toMatch(/coordinator-2 +stopped/);
+    const stopped = await fetch(`http://127.0.0.1:${port + 11}/health`);
+    expect(stopped.status).toBe(503);
+    expect(await stopped.json()).toMatchObject({ code: "replica-stopped" });
 
-  const logs = await run("logs", "coordinator-2", "--state", state, "--lines", "1000");
-  expect(logs.code).toBe(0);
-  expect(logs.output).toContain("replica=coordinator-2 ");
-  expect(logs.output).not.toContain("replica=coordinator-1 ");
+    const logs = await run("logs", "coordinator-2", "--state", state, "--lines", "1000");
+    expect(logs.code).toBe(0);
+    expect(logs.output).toContain("replica=coordinator-2 ");
+    expect(logs.output).not.toContain("replica=coordinator-1 ");
 
-  const builds = (await run("logs", "wrangler", "--state", state, "--lines", "1000")).output;
-  expect(builds.match(/custom build/g)).toHaveLength(1);
+    const builds = (await run("logs", "wrangler", "--state", state, "--lines", "1000")).output;
+    expect(builds.match(/custom build/g)).toHaveLength(1);
 
-  first.process.kill("SIGKILL");
-  await nothingLeft();
+    first.process.kill("SIGKILL");
+    await nothingLeft();
 
-  const again = start();
-  await until("ready for commands", () => again.output().includes("Try next"), again);
-  expect(again.output()).toContain("an earlier run proved this task");
-  // A stopped replica stays stopped until it is started explicitly.
-  expect(again.output()).toContain("on 2 of 3 replicas");
-  expect((await run("start", "coordinator-2", "--state", state)).code).toBe(0);
-  expect((await run("restart", "coordinator-2", "--state", state)).code).toBe(0);
-  expect((await fetch(`http://127.0.0.1:${port + 11}/health`)).status).toBe(200);
+    const again = start();
+    await until("ready for commands", () => again.output().includes("Try next"), again);
+    expect(again.output()).toContain("an earlier run proved this task");
+    // A stopped replica stays stopped until it is started explicitly.
+    expect(again.output()).toContain("on 2 of 3 replicas");
+    expect((await run("start", "coordinator-2", "--state", state)).code).toBe(0);
+    expect((await run("restart", "coordinator-2", "--state", state)).code).toBe(0);
+    expect((await fetch(`http://127.0.0.1:${port + 11}/health`)).status).toBe(200);
 
-  again.process.kill("SIGTERM");
-  expect(await again.exit).toBe(0);
-  expect(left()).toEqual([]);
-  expect(poolLog().trimEnd()).toMatch(/ ended$/);
-});
+    again.process.kill("SIGTERM");
+    expect(await again.exit).toBe(0);
+    expect(left()).toEqual([]);
+    expect(poolLog().trimEnd()).toMatch(/ ended$/);
+  },
+);

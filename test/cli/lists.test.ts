@@ -1,4 +1,4 @@
-/** What the tables of lists show. */
+/** Tests the tables that list commands print. */
 import { expect, test } from "vitest";
 import { answering, scriptedServer } from "../client/scripted-server.ts";
 import { troika } from "./in-process.ts";
@@ -31,7 +31,7 @@ test("tasks --name follows empty pages, and fails if the cluster ignores the nam
   );
 });
 
-test.each(["cancel", "delete"])("%s reports no success if another server answers", async (command) => {
+test.each(["cancel", "delete"])("%s fails if the response isn't from Troika", async (command) => {
   const { url } = await scriptedServer((response) => response.end());
   await expect(troika(command, "019b5f3a-0000-7000-8000-000000000000", "--url", url)).rejects.toThrow(
     "HTTP 200, but not from Troika",

@@ -1,4 +1,4 @@
-/** Logs: which file a line goes to, that files stay bounded, and reading their end. */
+/** Tests log routing, rotation and tailing. */
 import {
   mkdtempSync,
   readdirSync,
@@ -67,7 +67,7 @@ test("a log that reaches its size limit is rotated, and only one older file is k
   expect(contents("router")).toContain("round 19");
 });
 
-test("logs that were deleted while the cluster runs begin anew", () => {
+test("logs are recreated if they are deleted while the cluster runs", () => {
   const logs = openLogs(directory);
   logs.write("router", "first");
   logs.flush();
@@ -77,7 +77,7 @@ test("logs that were deleted while the cluster runs begin anew", () => {
   expect(contents("router")).toBe("second\n");
 });
 
-test("a full disk does not end the cluster, and the log later says how many lines it lacks", () => {
+test("a full disk doesn't crash the cluster, and the log later reports how many lines were dropped", () => {
   const logs = openLogs(directory);
   const path = join(directory, "router.log");
   symlinkSync("/dev/full", path);
@@ -95,7 +95,7 @@ test("a full disk does not end the cluster, and the log later says how many line
   expect(contents("pool")).toBe("first\nsecond\n");
 });
 
-test("the last lines of a file are read, however many are asked for", () => {
+test("tail returns any requested number of lines", () => {
   const path = join(directory, "long.log");
   writeFileSync(path, Array.from({ length: 20_000 }, (_, line) => `line ${line}\n`).join(""));
   expect(tail(path, 2)).toEqual({ text: "line 19998\nline 19999\n", end: statSync(path).size });

@@ -1,4 +1,4 @@
-/** The verbs of `troika cluster` change a real cluster's members and leader. */
+/** Tests the `troika cluster` subcommands that change membership and leadership, against a real cluster. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { type Cluster, ready, startCluster } from "../cluster/harness.ts";
@@ -35,11 +35,11 @@ test.each([
   [["add", "coordinator-1"], /coordinator-1 is already a voter/],
   [["promote", "coordinator-7"], /not a member.*coordinator-7 was not promoted/s],
   [["promot", "coordinator-1"], /Did you mean promote\?/],
-])("cluster %j says what is wrong", async (args, message) => {
+])("cluster %j fails with a helpful error", async (args, message) => {
   await expect(output(...args)).rejects.toThrow(message);
 });
 
-test("cluster promises no spare replica once the majority is lost", async () => {
+test("cluster doesn't claim fault tolerance after quorum is lost", async () => {
   const client = createClient({ url: cluster.url });
   const { current_leader } = await client.status();
   const stopped = [String(current_leader), cluster.names.find((name) => name !== current_leader) ?? ""];

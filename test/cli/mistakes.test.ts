@@ -1,4 +1,7 @@
-/** Each ordinary mistake gets a message that starts with the cause, and gives a remedy that works in a terminal. */
+/**
+ * For each common mistake, the error must start with the cause and suggest a fix that works from the command
+ * line.
+ */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

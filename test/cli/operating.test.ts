@@ -1,4 +1,4 @@
-/** The commands with which operators intervene, and what other people's text can do to their terminal. */
+/** Tests the operator commands, and that untrusted text can't inject control characters into a terminal. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -39,7 +39,7 @@ async function leased(data: string) {
   return lease;
 }
 
-test("smoke --thorough measures commits, a transfer and waking", async () => {
+test("smoke --thorough times commits, a leadership transfer and a wake-up", async () => {
   const { current_term } = await client.status();
   const printed = await troika("smoke", cluster.url, "--thorough", "--idle", "0", "--no-proof", "--json");
   const ms = expect.any(Number);
@@ -55,7 +55,7 @@ test.each([
   expect(await timingSteps.profile({ timings: { round_trip_ms: 0, commit_ms_max } })).toMatch(advice);
 });
 
-test("errors, descriptions and events reach terminals and logs escaped, and JSON keeps their value", async () => {
+test("errors, descriptions and events are escaped in terminals and logs, but unchanged in JSON", async () => {
   const { task_id, lease_id } = await leased("fails");
   await client.workers.fail(lease_id, { ...WORKER, error_code: "odd", message: HOSTILE, retryable: false });
   await client.circuits.put("odd", {
@@ -72,7 +72,7 @@ test("errors, descriptions and events reach terminals and logs escaped, and JSON
   for (const args of [["tasks", task_id], ["tasks", "--json"], ["circuits"], ["events"]])
     texts.push(await output(...args));
   for (const text of texts) {
-    // An error keeps its lines where it is shown whole, but they are indented.
+    // An error that is shown in full keeps its line breaks, with the continuation lines indented.
     expect(text.replaceAll(/\n +/g, "\\n")).toContain(ESCAPED);
     expect(text).not.toMatch(/^level=|(?!\n)\p{Cc}|\u202e/mu);
   }
@@ -96,7 +96,7 @@ test("proof saves the files of a completed task, and drain stops its worker", as
   expect(saved).toEqual([{}, public_inputs]);
 });
 
-test("cancel and retry change one task, or those that match, and never all by accident", async () => {
+test("cancel and retry accept a task ID or a filter, and never affect all tasks by accident", async () => {
   const submit = async (data: string) => (await client.tasks.submit("noop", { data, tags: [data] })).task_id;
   const ids = [await submit("a"), await submit("b")] as const;
   const statuses = () => Promise.all(ids.map(async (id) => (await client.tasks.get(id)).status));
@@ -115,21 +115,21 @@ test("cancel and retry change one task, or those that match, and never all by ac
   expect(await statuses()).toEqual(["pending", "cancelled"]);
 });
 
-test("cluster --check fails while a replica is down, also with --json", async () => {
+test("cluster --check fails while a replica is down, even with --json", async () => {
   await eventually("the check passes", () => output("cluster", "--check"));
   await cluster.fault((await followersOf(cluster))[0] ?? "", "stop");
   await expect(output("cluster", "--check", "--json")).rejects.toMatchObject({ exitCode: 1 });
   expect(await output("cluster")).not.toMatch(/^healthy/);
 });
 
-test("the cluster names a misspelt variable, and no other", () => {
+test("the cluster warns about a misspelled setting, but not about valid ones", () => {
   const warnings = cluster.logs.flatMap((line) => /the variable .*/.exec(line) ?? []);
   expect([...new Set(warnings)]).toEqual([
     "the variable TENANT is unknown and ignored; did you mean TENANTS?",
   ]);
 });
 
-test("logs says so if its log is not that of the cluster at TROIKA_URL", async () => {
+test("logs warns if the log doesn't belong to the cluster at TROIKA_URL", async () => {
   const state = join(cluster.directory, "local");
   mkdirSync(join(state, "3", "logs"), { recursive: true });
   writeFileSync(join(state, "3", "logs", "router.log"), "");
@@ -140,7 +140,7 @@ test("logs says so if its log is not that of the cluster at TROIKA_URL", async (
   );
 });
 
-test("long work shows its progress on a terminal, and clears the line", async () => {
+test("a long operation shows its progress on a terminal, and then clears the line", async () => {
   const written: string[] = [];
   const terminal = { isTTY: true, columns: 80, write: (text: string) => written.push(text) > 0 };
   await withProgress(
@@ -154,7 +154,7 @@ test("long work shows its progress on a terminal, and clears the line", async ()
   expect([written[0], written.at(-1)]).toEqual([expect.stringContaining("Importing: line 7"), "\r\x1b[K"]);
 });
 
-test("workers finds a pool by its id, also if only its commands prove", async () => {
+test("workers finds a pool by ID, even if it has only command workers", async () => {
   const { vk_hash } = await client.circuits.get("noop");
   await client.workers.register({
     ...WORKER,

@@ -1,4 +1,4 @@
-/** An operator's common mistakes get advice that fits them. No cluster runs. */
+/** Checks that common operator mistakes produce specific advice. These tests run no cluster. */
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -52,7 +52,7 @@ test("a path in TROIKA_TOKEN is recognized, but never printed", () => {
   expect(messageFor("unauthorized")).not.toContain(file);
 });
 
-test("an import into a used cluster points to the restore guide", () => {
+test("importing into a non-empty cluster points to the restore guide", () => {
   expect(messageFor("group-not-empty")).toContain("docs/disaster.md");
 });
 
@@ -64,7 +64,7 @@ test("a file in place of a backup directory is recognized", async () => {
 test.each([
   ["10.1.2.3", "10.1.2.3:9443"],
   ["b.example.com:7000", "b.example.com:7000"],
-])("the host address %s is completed in the advice", async (typed, complete) => {
+])("the error for the host address %s suggests the full URL", async (typed, complete) => {
   const invite = troika("hosts", "invite", `coordinator-3=${typed}`, "--out", join(root, "out"));
   await expect(invite).rejects.toThrow(`coordinator-3=https://${complete}.`);
 });
@@ -83,7 +83,7 @@ test("connecting by IP address shows the certificate's DNS names", async () => {
   expect(reasonOf({ cause })).toContain("localhost");
 });
 
-test("revoking an unknown token leaves no doubt about the outcome", async () => {
+test("revoking an unknown token is reported as a definite failure", async () => {
   const { url } = await scriptedServer(
     answering(200, { items: [], unchecked_hosts: [] }),
     failing(404, "token-unknown", false),

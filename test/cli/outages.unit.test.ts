@@ -1,4 +1,4 @@
-/** What a waiting command does and shows while the cluster or its store does not answer. */
+/** Tests how waiting commands behave while the cluster or its file store is unavailable. */
 import { afterEach, expect, test, vi } from "vitest";
 import { follow } from "../../cli/commands/watch.ts";
 import { createClient } from "../../src/client/index.ts";
@@ -18,7 +18,7 @@ async function watched(timeout_ms: number, ...answers: (typeof hangUp)[]) {
   return print.mock.calls.flat().join("\n");
 }
 
-test("watch outlasts an outage, and shows it once", async () => {
+test("watch survives an outage, and reports it once", async () => {
   const printed = await watched(60_000, hangUp, hangUp, completed);
   expect(printed.match(/cannot reach/g)).toHaveLength(1);
   expect(printed).toContain("by gpu, proof verified");
@@ -30,11 +30,11 @@ test("if an outage outlasts the timeout, watch says how to continue", async () =
   );
 });
 
-test("watch ends at once if it is refused", async () => {
+test("watch fails immediately on a non-retryable error", async () => {
   await expect(watched(60_000, failing(403, "forbidden", false), completed)).rejects.toThrow("forbidden");
 });
 
-test("watch counts only spent attempts against the limit", async () => {
+test("watch distinguishes the attempt number from the attempts that count toward the limit", async () => {
   const proving = (attempt: number, attempts_spent: number) =>
     answering(200, { ...task, status: "in_progress", attempt, attempts_spent });
   const printed = await watched(60_000, proving(2, 1), proving(5, 1), completed);
@@ -42,7 +42,7 @@ test("watch counts only spent attempts against the limit", async () => {
   expect(printed).toContain("gpu, attempt 5, with 1 of 4 used");
 });
 
-test("a transfer reports why it repeats a request", async () => {
+test("a file transfer reports why it is retrying", async () => {
   const full = failing(503, "store-failed", true);
   const opened = answering(200, { file_id: "f", part_bytes: 8, missing: [0], complete: false });
   const checked = answering(200, { complete: true });

@@ -1,4 +1,4 @@
-/** Ports: which one is in the way, and the proxies through which a local cluster is reached. */
+/** Tests port conflict detection, and the proxies in front of a local cluster. */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type request, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -87,19 +87,19 @@ describe("ports in use", () => {
 });
 
 test.runIf(process.platform === "linux")("a chosen port can be bound, but isn't assigned again", async () => {
-  // Without a reservation, about a dozen of these would be repeats.
+  // Without a reservation, about a dozen of these would be duplicates.
   const chosen: number[] = [];
   while (chosen.length < 400) chosen.push(await freePort());
   expect(new Set(chosen).size).toBe(chosen.length);
   expect(await portState(await freePort())).toBe("free");
 });
 
-test("an address of another machine is recognised", async () => {
+test("detects an address that doesn't belong to this machine", async () => {
   expect(await portState(ANY_PORT, "192.0.2.1")).toBe("no-such-address");
 });
 
 describe("a replica's own port", () => {
-  test("headers for the runtime are removed, so that a page of another host cannot pass for localhost", async () => {
+  test("strips internal runtime headers, so that a page on another host can't impersonate localhost", async () => {
     const router = await listening(
       createServer((incoming, outgoing) => outgoing.end(JSON.stringify(incoming.headers))),
     );
@@ -141,7 +141,7 @@ describe("a replica's own port", () => {
     });
   });
 
-  test("passes a request with its body on to the next process if one cannot be reached", async () => {
+  test("forwards a request and its body to the next process if one is unreachable", async () => {
     const router = await listening(createServer((incoming, outgoing) => incoming.pipe(outgoing)));
     const port = await proxyTo([SILENT_PORT, router]);
     for (const body of ["first", "second"]) {
@@ -150,7 +150,7 @@ describe("a replica's own port", () => {
     }
   });
 
-  test("repeats a read at the next process if one ends during it, and says of a write that it may have taken effect", async () => {
+  test("retries a read if the process dies mid-request, but reports a write's outcome as unknown", async () => {
     const ending = () => createServer(({ socket }) => socket.destroy());
     const router = await listening(createServer((_, outgoing) => outgoing.end("answered")));
     const port = await proxyTo([await listening(ending()), router]);
@@ -163,7 +163,7 @@ describe("a replica's own port", () => {
     expect(await write.json()).toMatchObject({ code: "commit-outcome-unknown", retryable: true });
   });
 
-  test("avoids a process that left a request without an answer", async () => {
+  test("skips a process that failed to respond to an earlier request", async () => {
     const frozen = createServer(() => {});
     const router = await listening(createServer((_, outgoing) => outgoing.end("answered")));
     const port = await proxyTo([await listening(frozen), router]);

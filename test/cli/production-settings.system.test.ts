@@ -9,7 +9,7 @@ import { INSTALLATION } from "../../process/installation.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
-test("the demo runs despite production's domain and regions, and names its bucket", {
+test("the demo ignores the production domain and regions, and reports which bucket it uses", {
   timeout: 300_000,
 }, async () => {
   const root = mkdtempSync(join(tmpdir(), "troika-production-"));

@@ -8,11 +8,11 @@ function health(role: string, term: number, leader_id: string): Health {
   return { raft: { role, is_leader, term, leader_id, state: is_leader ? "Leader" : "Follower" } } as never;
 }
 
-test("a leader that was stopped and started while the cluster was idle is no second leader", () => {
+test("a stale leader that restarted while the cluster was idle is shown as a follower", () => {
   const old = health("leader", 2, "coordinator-1");
   const all = [old, health("leader", 3, "coordinator-2"), health("follower", 3, "coordinator-2")];
   expect(all.map((one) => roleOf(one, all))).toEqual(["follower", "leader", "follower"]);
-  // The new leader does not answer.
+  // The same applies if the new leader is unreachable.
   expect(roleOf(old, [old, health("follower", 3, "coordinator-2")])).toBe("follower");
 });
 

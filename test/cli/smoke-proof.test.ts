@@ -1,4 +1,4 @@
-/** `smoke` in a cluster whose provers' token is limited to the team's circuits. */
+/** Tests `smoke` in a cluster where the prover token is restricted to the team's own circuits. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -42,14 +42,14 @@ const mul = (s: number, ...more: readonly string[]) =>
 const take = () =>
   eventually("a task", async () => (await prover.workers.pull("gpu", { ...WORKER, max: 1, wait: 1 }))[0]);
 
-test("without a worker for merkle, smoke says why and leaves no task", async () => {
+test("if no worker can prove merkle, smoke explains why and cancels its task", async () => {
   await expect(smoke("--timeout", "1")).rejects.toThrow(
     /No worker can prove merkle.*token.*--circuit.*was canceled/,
   );
   expect((await team.overview()).backlog?.tasks).toBe(0);
 });
 
-test("smoke proves the team's circuit, but accepts no proof from before", async () => {
+test("smoke proves a custom circuit, but doesn't accept a cached proof", async () => {
   const [{ output }] = await Promise.all([
     mul(3, "--json"),
     take().then(({ lease_id }) => prover.workers.complete(lease_id, { ...WORKER, ...result })),
@@ -64,7 +64,7 @@ test("smoke proves the team's circuit, but accepts no proof from before", async 
   await expect(mul(3)).rejects.toThrow("This input was proved before");
 });
 
-test("a task can have a file, and an external result is not called valid", async () => {
+test("smoke can attach a file, and reports an external result as unverified", async () => {
   const path = join(cluster.directory, "block.bin");
   writeFileSync(path, "block");
   const proof = await prover.files.upload(Buffer.from("result"));
@@ -75,14 +75,14 @@ test("a task can have a file, and an external result is not called valid", async
   expect(output).toContain("stored without verification");
 });
 
-test("smoke does not cancel a task that was there before", async () => {
+test("smoke doesn't cancel a task that already existed", async () => {
   const { task_id } = await team.tasks.submit("own-mul", { input: { p: 2, s: 4 } });
   await expect(mul(4, "--timeout", "1")).rejects.toThrow("wasn't canceled");
   expect((await team.tasks.get(task_id)).status).toBe("pending");
   await team.tasks.cancel(task_id);
 });
 
-test("flags that name only a part of a task are refused", async () => {
+test("smoke rejects incomplete or conflicting task flags", async () => {
   await expect(smoke("--input", "{}")).rejects.toThrow("--circuit flag is missing");
   await expect(smoke("--circuit", "own-mul")).rejects.toThrow("--input flag is missing");
   await expect(mul(5, "--no-proof")).rejects.toThrow("can't be used with --no-proof");

@@ -1,4 +1,4 @@
-/** The state directory of a local cluster: whose it is, who uses it, and what is refused. */
+/** Tests the validation and locking of a local cluster's state directory. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -70,14 +70,17 @@ describe("a state directory", () => {
       { ...VALID, cluster_id: "other" },
       "cluster other with 3 replicas, not of troika with 3",
     ],
-  ])("%s is refused in a sentence that says the way out", (_, description, expected) => {
+  ])("rejects %s, and explains how to recover", (_, description, expected) => {
     describeCluster(description);
     expect(() => openState(layout)).toThrow(expected);
     expect(() => openState(layout)).toThrow("--fresh");
   });
 
-  /** The file said 1 of all state that was written before tables had version 3. */
-  describe("state that was described as version 1", () => {
+  /**
+   * Before the tables reached version 3, cluster.json always recorded version 1, whatever their real version
+   * was.
+   */
+  describe("whose cluster.json has version 1", () => {
     const storeIdentity = (v: number) => {
       mkdirSync(layout.persistDirectory);
       const database = new DatabaseSync(join(layout.persistDirectory, `${"a".repeat(64)}.sqlite`));
@@ -86,7 +89,7 @@ describe("a state directory", () => {
       database.close();
     };
 
-    test("is refused if its tables have version 1", () => {
+    test("is rejected if its tables have version 1", () => {
       storeIdentity(1);
       describeCluster({ ...VALID, v: 1 });
       expect(() => openState(layout)).toThrow(
@@ -94,20 +97,20 @@ describe("a state directory", () => {
       );
     });
 
-    test("is continued if its tables can be read, and older code refuses it from then on", async () => {
+    test("is reused if its tables are readable, and marked so that older releases reject it", async () => {
       await unpackStorage("30744aa", layout.persistDirectory);
       describeCluster({ ...VALID, v: 1 });
       expect(openState(layout)).toEqual({ created: false, createdAt: VALID.founded_at });
       expect(JSON.parse(readFileSync(join(layout.directory, "cluster.json"), "utf8"))).toEqual(VALID);
     });
 
-    test("is continued if nothing was stored yet", () => {
+    test("is reused if nothing has been stored yet", () => {
       describeCluster({ ...VALID, v: 1 });
       expect(openState(layout).created).toBe(false);
     });
   });
 
-  test("storage without a description is refused and not overwritten", () => {
+  test("storage without cluster.json is rejected instead of overwritten", () => {
     mkdirSync(layout.persistDirectory, { recursive: true });
     expect(() => openState(layout)).toThrow("cluster.json is missing");
   });
@@ -128,10 +131,10 @@ describe("a state directory", () => {
   });
 });
 
-describe("one launcher for one directory", () => {
+describe("the state directory's lock", () => {
   const running = { router_url: "http://localhost:8080", members: [], log_directory: "/logs" };
 
-  test("a second launcher is refused, and the error names the process that uses the directory", () => {
+  test("rejects a second launcher, and reports which process holds the lock", () => {
     const lock = takeLock(layout.directory, running);
     expect(() => takeLock(layout.directory, running)).toThrow(
       `process ${process.pid}, http://localhost:8080`,
@@ -142,7 +145,7 @@ describe("one launcher for one directory", () => {
     expect(takeLock(layout.directory, running).takenOver).toBe(false);
   });
 
-  test("replaces the lock of a launcher that was killed", async () => {
+  test("is taken over from a launcher that was killed", async () => {
     const dead = spawn(process.execPath, ["-e", "0"]);
     await once(dead, "exit");
     const file = join(layout.directory, "lock.json");
@@ -153,10 +156,10 @@ describe("one launcher for one directory", () => {
   });
 
   test.runIf(process.platform === "linux")(
-    "npm start begins after kill -9, also while the killed launcher is still a zombie",
+    "is taken over after kill -9, even while the killed launcher is still a zombie",
     async () => {
-      // A parent that never asks for the exit status of its child: `cat` took the place of the shell that had started
-      // it.
+      // Create a parent that never reaps its child: the shell starts the child, and then replaces itself with
+      // `cat`.
       const parent = spawn("bash", ["-c", "sleep 60 & echo $!; exec cat"]);
       const lines = createInterface(parent.stdout)[Symbol.asyncIterator]();
       const pid = Number((await lines.next()).value);
@@ -173,23 +176,20 @@ describe("one launcher for one directory", () => {
     },
   );
 
-  test.runIf(process.platform === "linux")(
-    "a lock whose process id another process has by now is taken over",
-    () => {
-      writeFileSync(
-        join(layout.directory, "lock.json"),
-        JSON.stringify({ v: 1, pid: process.pid, started: "1", ...running }),
-      );
-      expect(takeLock(layout.directory, running).takenOver).toBe(true);
-    },
-  );
+  test.runIf(process.platform === "linux")("is taken over if another process has reused its PID", () => {
+    writeFileSync(
+      join(layout.directory, "lock.json"),
+      JSON.stringify({ v: 1, pid: process.pid, started: "1", ...running }),
+    );
+    expect(takeLock(layout.directory, running).takenOver).toBe(true);
+  });
 
-  test("replaces an incomplete lock file, which a full disk can cause", () => {
+  test("is taken over if its file is truncated, as can happen on a full disk", () => {
     writeFileSync(join(layout.directory, "lock.json"), '{"v":1,"pi');
     expect(takeLock(layout.directory, running).takenOver).toBe(true);
   });
 
-  test("does not remove the lock of its successor when it releases its own", () => {
+  test("isn't removed by a launcher that no longer owns it", () => {
     const lock = takeLock(layout.directory, running);
     const file = join(layout.directory, "lock.json");
     writeFileSync(file, JSON.stringify({ v: 1, pid: 1, ...running }));

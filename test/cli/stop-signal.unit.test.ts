@@ -2,10 +2,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { listenForStop } from "../../process/stop-signal.ts";
 
-// Not emitted: the test runner listens too.
+// Call the listener directly, because emitting the signal would also reach the test runner.
 const receive = (name: NodeJS.Signals) => process.listeners(name).at(-1)?.(name);
 
-test("a second SIGHUP lets the pool clean up, and a later Ctrl-C does not wait", ({ onTestFinished }) => {
+test("a second SIGHUP doesn't interrupt the cleanup, but a second Ctrl-C after one second does", ({
+  onTestFinished,
+}) => {
   const onSecondSignal = vi.fn();
   const { signal, dispose } = listenForStop("start", onSecondSignal);
   onTestFinished(dispose);

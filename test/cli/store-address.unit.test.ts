@@ -11,7 +11,7 @@ test.each([
   ["https://store.example/files", ["a.example", "b.example", "c.example"], false],
   ["http://localhost:8333/files", ["a.example"], false],
   ["http://localhost:8333/files", ["127.0.0.1", "127.0.0.2", "127.0.0.3"], false],
-])("S3_URL %s for %j gets a warning: %s", async (S3_URL, machines, warns) => {
+])("S3_URL %s with hosts %j causes a warning: %s", async (S3_URL, machines, warns) => {
   const folder = mkdtempSync(join(tmpdir(), "troika-store-address-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, "variables.json");

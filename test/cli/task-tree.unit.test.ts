@@ -38,7 +38,7 @@ test("the tree of a large pipeline shows every failed step, without a request fo
   expect(relatives).not.toHaveBeenCalled();
 });
 
-test("a pipeline that does not fit into one answer is read task by task", async () => {
+test("a pipeline that is too large for one response is read task by task", async () => {
   const { client, relatives } = treeOf([], true);
   await linesOf(client, "t", "parents");
   expect(relatives).toHaveBeenCalledOnce();

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { toleranceLine } from "../../cli/commands/cluster.ts";
 
-test("a cluster of one has one voter", () => {
+test("a single-replica cluster is described in the singular", () => {
   const line = toleranceLine({ voters: 1, quorum: 1, failure_tolerance: 0 });
   expect(line).toBe("1 voter, quorum 1, tolerates no failures");
 });

@@ -1,4 +1,4 @@
-/** One machine is one row, and all screens count the same slots. */
+/** The worker table groups workers by machine, and all views agree on the slot count. */
 import { expect, test } from "vitest";
 import { workerTable } from "../../cli/cluster/worker-table.ts";
 import { renderWorker } from "../../src/api/render.ts";
@@ -23,7 +23,7 @@ function fleet(): Machine {
   return m;
 }
 
-test("a pool is one row, with its circuits and GPUs below it, also for a token that sees no labels", () => {
+test("a pool's circuits and GPUs are grouped under one row, even if the token can't see labels", () => {
   const workers = fleet().coordinator.workers().map(renderWorker);
   const rows = (text: string) => text.split("\n").map((line) => line.split(/ {2,}/).slice(0, 4).join(" | "));
   expect(rows(workerTable(workers))).toEqual([
@@ -39,7 +39,7 @@ test("a pool is one row, with its circuits and GPUs below it, also for a token t
   );
 });
 
-test("the overview counts the slots of the list of workers, and the released `capacity` keeps its places", () => {
+test("the overview's slot count matches the worker list, and `capacity` still includes prefetch", () => {
   const { coordinator } = fleet();
   const slots = countSlots(coordinator.workers().map(renderWorker));
   expect([slots.busy, totalOf(slots)]).toEqual([1, 8]);

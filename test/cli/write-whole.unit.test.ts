@@ -30,7 +30,10 @@ beforeEach(() => {
 const contents = () =>
   Object.fromEntries(readdirSync(out).map((name) => [name, readFileSync(join(out, name), "utf8")]));
 
-/** After so many files the disk is full: a further one can be created, but takes no byte. */
+/**
+ * Simulates a disk that fills up after `files` writes. Later files are created empty, and the write fails
+ * with ENOSPC.
+ */
 function fillDiskAfter(files: number): void {
   const { writeFile } = disk;
   let left = files;
@@ -52,13 +55,13 @@ function save(version: string): Promise<readonly string[]> {
   return saveOrExplain(client, task, out, { out, url });
 }
 
-test("a result that does not fit leaves no file, and the error has the command that fetches it again", async () => {
+test("a full disk leaves no partial result, and the error shows the command to download it again", async () => {
   fillDiskAfter(0);
   await expect(save("1")).rejects.toThrow(`troika -- proof t --out '${out}' --url http://localhost:1`);
   expect(contents()).toEqual({});
 });
 
-test("an earlier result stays whole if only a part of the new one fits", async () => {
+test("an earlier result stays intact if only part of the new one fits", async () => {
   expect(await save("1")).toHaveLength(3);
   const earlier = contents();
   fillDiskAfter(2);
@@ -66,7 +69,7 @@ test("an earlier result stays whole if only a part of the new one fits", async (
   expect(contents()).toEqual(earlier);
 });
 
-test("a full disk destroys no secrets file and leaves no empty key", async () => {
+test("a full disk doesn't destroy the secrets file or leave an empty key file", async () => {
   const file = join(out, "secrets.json");
   writeFileSync(file, '{"OTHER":"secret"}');
   fillDiskAfter(0);

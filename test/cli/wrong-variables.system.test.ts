@@ -1,4 +1,4 @@
-/** `start` names mistakes in the variables as soon as wrangler runs the Worker. */
+/** `start` reports invalid settings as soon as wrangler runs the Worker. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,7 +9,9 @@ import { createTerminal } from "../../cli/terminal/terminal.ts";
 import { INSTALLATION } from "../../process/installation.ts";
 import { freeClusterPort } from "../support/cluster-port.ts";
 
-test("a wrong value ends the start, and a misspelt name gets a warning", { timeout: 180_000 }, async () => {
+test("an invalid value aborts startup, and a misspelled name causes a warning", {
+  timeout: 180_000,
+}, async () => {
   const root = mkdtempSync(join(tmpdir(), "troika-variables-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const configuration = projectConfiguration().replace(

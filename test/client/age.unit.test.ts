@@ -1,4 +1,4 @@
-/** Files of keys as age writes them. */
+/** Tests the parsing of age identity files. */
 import { generateHybridIdentity } from "age-encryption";
 import { expect, test } from "vitest";
 import { newIdentity, parseIdentities } from "../../src/client/age.ts";
@@ -12,7 +12,7 @@ test.each([
   ["a plugin identity", "AGE-PLUGIN-YUBIKEY-1QQQQQQQQQQQQQQQQQQQQQQQQ"],
   ["an SSH key", pem("OPENSSH")],
   ["an SSH key", pem("RSA")],
-])("%s is named, and does not spoil the other keys of its file", async (kind, other) => {
+])("%s is reported as unsupported, and the file's other keys still load", async (kind, other) => {
   const skipped: string[] = [];
   const identities = await parseIdentities(`# keys\n${other}\n${identity}\n`, (text) => skipped.push(text));
   const named = new RegExp(`^has ${kind} on line 2, but Troika supports only X25519 keys[^1]*$`);
@@ -20,7 +20,7 @@ test.each([
   await expect(parseIdentities(`\n${other}`)).rejects.toThrow(named);
 });
 
-test("a line that is no key of any kind is still an error", async () => {
+test("a line that isn't any known kind of key is an error", async () => {
   await expect(parseIdentities(`${pem("RSA")}\n${identity.slice(1)}\n${identity}`)).rejects.toThrow(
     "on line 4",
   );

@@ -1,4 +1,7 @@
-/** What the client sends through a service binding on workerd. The test of examples/worker has a real cluster behind one. */
+/**
+ * Tests what the client sends through a service binding in workerd. The test for examples/worker uses a
+ * binding to a real cluster.
+ */
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { Log, LogLevel, Miniflare } from "miniflare";
@@ -50,12 +53,12 @@ afterAll(() => miniflare.dispose());
 
 const call = async (path: string) => (await miniflare.dispatchFetch(`http://localhost${path}`)).json();
 
-test("a binding needs no address, and its requests claim to be local only if the caller says so", async () => {
+test("a binding needs no URL, and uses localhost only if the caller specifies it", async () => {
   expect(await call("/binding")).toMatchObject({ url: "https://troika/api/v1/session", token: "Bearer ann" });
   expect(await call("/address")).toMatchObject({ url: "http://localhost/api/v1/session" });
 });
 
-test("a binding's `fetch` without its object is no outage, and the error names the right option", async () => {
+test("an unbound `fetch` causes a non-retryable error that suggests the `binding` option", async () => {
   expect(await call("/unbound")).toEqual({
     retryable: false,
     message: expect.stringContaining("binding: env."),

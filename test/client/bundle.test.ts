@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 
 const BYTES_MAX = 43_000;
 
-test("the client is one small script for browsers, without any package", async () => {
+test("the client bundles into a small browser script with no dependencies", async () => {
   const { metafile, outputFiles } = await build({
     entryPoints: ["src/client/index.ts"],
     bundle: true,

@@ -57,7 +57,7 @@ describe("after an error, the client", () => {
     expect(good.seen[0]?.path).toBe("/api/v1/workers");
   });
 
-  it("repeats a call that creates something with the same idempotency key until it gets a response", async () => {
+  it("retries a submission with the same idempotency key until it succeeds", async () => {
     const server = await scriptedServer(
       hangUp,
       failing(504, "commit-outcome-unknown", true),
@@ -77,14 +77,14 @@ describe("after an error, the client", () => {
     ["tasks.submitMerkle", ({ tasks }) => tasks.submitMerkle({ leaves: ["01"] })],
     ["tasks.submit", ({ tasks }) => tasks.submit("range", {})],
     ["tasks.batch", ({ tasks }) => tasks.batch([])],
-  ])("repeats %s under one key if the answer was lost", async (_, call) => {
+  ])("retries %s with the same idempotency key if the response was lost", async (_, call) => {
     const server = await scriptedServer(hangUp, answering(200, { task_id: "t", log_index: 1, items: [] }));
     await call(createClient({ url: server.url }));
     const keys = server.seen.map(({ headers }) => headers["idempotency-key"]);
     expect(keys).toEqual([expect.stringMatching(/^[0-9a-f-]{36}$/), keys[0]]);
   });
 
-  it("repeats a call whose response was cut off", async () => {
+  it("retries a call whose response was truncated", async () => {
     const cutShort = (response: ServerResponse): void => {
       response.writeHead(202, { "content-type": "application/json", "content-length": "1000" });
       response.write('{"success":true,"task_id":"t"', () => hangUp(response));
@@ -95,7 +95,7 @@ describe("after an error, the client", () => {
     expect(server.seen).toHaveLength(2);
   });
 
-  it("repeats completions, which are idempotent", async () => {
+  it("retries completions, which are idempotent", async () => {
     const server = await scriptedServer(
       failing(504, "commit-outcome-unknown", true),
       answering(200, { status: "completed", task_id: "t", duplicate: true, leases: [], request_id: "r" }),
@@ -114,7 +114,7 @@ describe("after an error, the client", () => {
     [404, "lease-unknown"],
     [401, "unauthorized"],
     [503, "not-configured"],
-  ] as const)("throws a definite %i %s at once", async (status, code) => {
+  ] as const)("throws a non-retryable %i %s immediately", async (status, code) => {
     const server = await scriptedServer(failing(status, code, false));
     const call = createClient({ url: server.url }).workers.complete("t.1", {
       worker_id: "w",
@@ -151,12 +151,12 @@ describe("after an error, the client", () => {
     expect(answered).toBeGreaterThan(1);
   });
 
-  it("throws the error unreachable if no address responds", async () => {
+  it("throws `unreachable` if no address responds", async () => {
     const error = await errorOf(createClient({ url: "http://127.0.0.1:1" }).status(undefined));
     expect(error).toMatchObject({ code: "unreachable", status: 0, retryable: true });
   });
 
-  it("says why there is no connection, and what to do", async () => {
+  it("explains why the connection failed, and how to fix it", async () => {
     const { key, certificate } = await makeCertificate(Date.now());
     const server = createServer({ key, cert: certificate }).listen(0, "127.0.0.1");
     onTestFinished(() => void server.close());
@@ -166,7 +166,7 @@ describe("after an error, the client", () => {
       const { message } = await errorOf(createClient({ url, retry_for_ms }).service());
       return message.replace(url, "URL");
     };
-    // It is not repeated: this process would never trust the certificate.
+    // The client must not retry, because this process will never trust the certificate.
     expect(await messageOf(`https://127.0.0.1:${port}`, 600_000)).toMatch(
       /URL: .*unknown CA.*NODE_EXTRA_CA_CERTS/,
     );
@@ -174,7 +174,7 @@ describe("after an error, the client", () => {
     expect(await messageOf("https://troika.invalid")).toMatch(/URL: .*the host name/);
   });
 
-  it("stops at once when the caller aborts the call", async () => {
+  it("stops immediately when the caller aborts the call", async () => {
     const server = await scriptedServer(failing(503, "no-leader", true));
     const controller = new AbortController();
     const call = createClient({ url: server.url }).tasks.list({ signal: controller.signal });
@@ -192,7 +192,7 @@ describe("after an error, the client", () => {
     expect(Date.now() - begun).toBeGreaterThanOrEqual(740);
   });
 
-  it("reports the status and text of a response that is not from the coordinator", async () => {
+  it("reports the status and body of a response that isn't from Troika", async () => {
     const server = await scriptedServer((response) => {
       response.writeHead(502, { "content-type": "text/html" });
       response.end("<h1>Bad gateway</h1>");
@@ -230,7 +230,7 @@ describe("on a real cluster, the client", () => {
     expect((await client.tasks.list({ status: "pending" })).items.map((task) => task.task_id)).toContain(
       task_id,
     );
-    // With any other timeout, the client reports `unreachable` if the answer is two seconds late.
+    // With a nonzero timeout, the client would report `unreachable` if the response came two seconds late.
     expect(await client.tasks.wait(task_id, { timeout_ms: 0 })).toMatchObject({ status: "pending" });
     expect((await client.tasks.attempts(task_id)).items).toEqual([]);
     expect((await errorOf(client.tasks.proof(task_id))).code).toBe("proof-not-found");

@@ -47,7 +47,7 @@ test("reports a missing scheme, even for a client with a token", async () => {
   expect(await messageFor(await tlsServer())).toContain("http:// or https://");
 });
 
-test("tells a NODE_EXTRA_CA_CERTS that was set too late from one with the wrong CA", async () => {
+test("distinguishes a NODE_EXTRA_CA_CERTS that was set too late from one with the wrong CA", async () => {
   const directory = mkdtempSync(join(tmpdir(), "troika ca "));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const ca = join(directory, "ca.pem");

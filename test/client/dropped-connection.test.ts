@@ -1,6 +1,6 @@
 /**
- * A network can drop a connection without telling either end. Under HTTP/2, which `fetch` speaks from Node 26 on, a timeout would leave
- * that connection in use. CI therefore also runs this file on Node 26.
+ * A network can drop a connection without notifying either end. With HTTP/2, which `fetch` uses since Node
+ * 26, the dead connection would be reused after a timeout. CI therefore also runs this file on Node 26.
  */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +14,10 @@ import { promisify } from "node:util";
 import { test } from "vitest";
 import { createIdentity } from "../../cli/system/x509.ts";
 
-/** The program's own `fetch` has a connection to the same server. A process reads its authorities and its proxy only at its start. */
+/**
+ * An application whose own `fetch` already has a connection to the same server. It runs as a child process,
+ * because Node reads its CA and proxy settings only at startup.
+ */
 const PROGRAM = `
   import { createChannel } from ${JSON.stringify(import.meta.resolve("../../src/client/channel.ts"))};
   const url = process.argv[1];
@@ -32,7 +35,7 @@ test.concurrent.for([
   ["directly", "127.0.0.1"],
   ["through a proxy", "troika.test"],
 ] as const)(
-  "a retry after silence uses a new connection, %s",
+  "a retry after a timeout uses a new connection, %s",
   async ([, host], { expect, onTestFinished }) => {
     const validity = { hostnames: [host], days: 2, now: Date.now() };
     const issuer = await createIdentity({ name: "authority", ...validity });

@@ -11,7 +11,7 @@ test.each([
   ["a token of two lines", { url, fetch, token: "secret\nsecret" }, {}, /^(?!.*secret).*token contains/],
   ["an address with a password", { url: "http://ann:secret@localhost" }, {}, /^(?!.*secret).*password/],
   ["an address without a scheme", { url: "troika:8080" }, {}, /must start with http/],
-])("%s is an error of the caller, and is not retried", async (_, options, body, message) => {
+])("%s is reported as an invalid request, and isn't retried", async (_, options, body, message) => {
   await expect(createClient(options).tasks.submit("mul", body)).rejects.toMatchObject({
     code: "invalid-request",
     retryable: false,
@@ -19,7 +19,7 @@ test.each([
   });
 });
 
-test("a task is sent as JSON.stringify writes it, and a BigInt as a decimal string", async () => {
+test("a task is serialized like JSON.stringify, with BigInts as decimal strings", async () => {
   const sent: unknown[] = [];
   const { tasks } = createClient({
     url,

@@ -1,5 +1,6 @@
 /**
- * The client's streams of events and operations, interrupted and resumed, with a scripted server and a real cluster.
+ * Tests how the client resumes interrupted event and operation streams, using a scripted server and a real
+ * cluster.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createClient } from "../../src/client/index.ts";
@@ -7,7 +8,10 @@ import { serverSentEvents } from "../../src/client/server-sent-events.ts";
 import { allHealthy, type Cluster, leaderOf, ready, startCluster } from "../cluster/harness.ts";
 import { answering, errorOf, failing, hangUp, scriptedServer } from "./scripted-server.ts";
 
-/** A stream that sends the given text and is then cut off or ended. */
+/**
+ * Returns a handler that streams `text`, and then drops the connection or, if `cut` is false, ends the
+ * response normally.
+ */
 function streaming(text: string, cut = true) {
   return (response: Parameters<typeof hangUp>[0]): void => {
     response.writeHead(200, { "content-type": "text/event-stream" });
@@ -19,7 +23,7 @@ const compacted = failing(410, "events-compacted", false);
 const numbered = (n: number) => JSON.stringify({ Critical: { N: { n } } });
 
 describe("an interrupted stream", () => {
-  it("resumes after the last received id, also before the first event, and returns each event once", async () => {
+  it("resumes from the last ID, even before the first event, and yields each event once", async () => {
     const server = await scriptedServer(
       streaming("retry: 1000\nid: 6\n\n: heartbeat\n\n"),
       hangUp,
@@ -95,7 +99,7 @@ describe("a stream of operations", () => {
   const committed = (log_index: number) =>
     `id: ${log_index}.0\ndata: ${JSON.stringify({ System: { "operation.committed": operation(log_index) } })}\n\n`;
 
-  it("reads operations that the stream no longer has from the list, without gaps or repeats", async () => {
+  it("falls back to the list for compacted operations, without gaps or duplicates", async () => {
     const server = await scriptedServer(
       compacted,
       answering(200, { items: [operation(12), operation(15)], next_cursor: "15" }),
@@ -128,7 +132,7 @@ describe("a stream of operations", () => {
 describe("putting an operation", () => {
   const standing = (state: string) => ({ operation_id: "o", state, committed: state === "COMMITTED" });
 
-  it("is repeated with its id until it is committed", async () => {
+  it("is retried with the same ID until it is committed", async () => {
     const server = await scriptedServer(
       failing(504, "commit-outcome-unknown", true),
       answering(202, standing("PENDING")),
@@ -143,7 +147,7 @@ describe("putting an operation", () => {
     expect(server.seen).toHaveLength(4);
   });
 
-  it("with wait is sent once, and a failure is thrown", async () => {
+  it("is sent only once if `wait` is set, and throws on failure", async () => {
     const server = await scriptedServer(
       answering(202, standing("PENDING")),
       failing(422, "operation-failed", false),

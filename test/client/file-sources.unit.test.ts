@@ -4,7 +4,7 @@ import { expect, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { sealFile } from "../../src/client/sealed.ts";
 
-/** The cluster answers that it has every file already. */
+/** Returns a client whose mock cluster reports every file as already uploaded. */
 function mocked() {
   const fetch = vi.fn(async () =>
     Response.json({ file_id: "f", part_bytes: 8, missing: [], complete: true }),
@@ -32,7 +32,7 @@ test.each<[string, unknown]>([
   ["snarkjs's file in memory", { type: "mem", data: bytes }],
   ["a promise", Promise.resolve(bytes)],
   ["undefined", undefined],
-])("%s is refused as a file before any request", async (_, source) => {
+])("%s is rejected as a file before any request is sent", async (_, source) => {
   const { client, fetch } = mocked();
   const refusal = { code: "invalid-request", message: expect.stringContaining("a file must be") };
   await expect(sealFile(source as Blob)).rejects.toMatchObject(refusal);

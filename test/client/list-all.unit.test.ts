@@ -1,10 +1,11 @@
 import { expect, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 
-test("a name that is undefined does not list every task, which the caller might then delete", async () => {
+test("an undefined name filter is rejected instead of listing every task", async () => {
   const fetch = vi.fn(async () => Response.json({ items: [{ task_id: "of another customer" }] }));
   const { tasks } = createClient({ url: "http://localhost", fetch });
-  // The types refuse this filter, but a caller in JavaScript can write it.
+  // The types forbid this filter, but a JavaScript caller can still pass it, and might then delete every
+  // listed task.
   const filter: object = { name: undefined };
   await expect(tasks.listAll(filter).next()).rejects.toMatchObject({ code: "invalid-request" });
   expect(fetch).not.toHaveBeenCalled();

@@ -1,4 +1,4 @@
-/** Waits of hours through outages, in virtual time. */
+/** Uses fake timers to test waits that last for hours and span outages. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 
@@ -11,10 +11,10 @@ afterEach(() => void vi.useRealTimers());
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 interface Network {
-  /** When the task is completed. */
+  /** The time at which the task completes. */
   readonly ends?: number;
   readonly outage?: readonly [from: number, to: number];
-  /** Every connection is cut after this time. */
+  /** The network drops every connection after this many milliseconds. */
   readonly cuts_ms?: number;
 }
 
@@ -34,7 +34,10 @@ function clientOf({ ends = 99 * HOUR, outage: [from, to] = [0, 0], cuts_ms = HOU
   });
 }
 
-/** The result or the error, and the time at which it came. */
+/**
+ * Advances the fake clock until the call settles. Returns its result or error, and the time at which it
+ * settled.
+ */
 async function settled(call: Promise<unknown>): Promise<readonly [unknown, number]> {
   let outcome: readonly [unknown, number] | undefined;
   const note = (value: unknown): void => {
@@ -47,7 +50,7 @@ async function settled(call: Promise<unknown>): Promise<readonly [unknown, numbe
 
 const around = (ms: number) => expect.toSatisfy((time: number) => time >= ms && time < ms + 35_000);
 
-test("a wait of six hours survives a proxy that cuts each poll after 19 s, and an outage of an hour", async () => {
+test("a six-hour wait survives a one-hour outage and a proxy that drops each poll after 19 s", async () => {
   const { tasks } = clientOf({ ends: 5 * HOUR, cuts_ms: 19_000, outage: [HOUR, 2 * HOUR] });
   expect(await settled(tasks.wait(ID, { timeout_ms: 6 * HOUR }))).toMatchObject([
     { status: "completed" },
@@ -55,7 +58,7 @@ test("a wait of six hours survives a proxy that cuts each poll after 19 s, and a
   ]);
 });
 
-test("so does a wait for many tasks", async () => {
+test("waitMany survives a half-hour outage", async () => {
   const { tasks } = clientOf({ ends: HOUR, outage: [1_000, HOUR / 2] });
   expect(await settled(tasks.waitMany([ID]).next())).toMatchObject([
     { value: { status: "completed" } },
@@ -63,7 +66,7 @@ test("so does a wait for many tasks", async () => {
   ]);
 });
 
-test("at its timeout, a wait returns the open task, or throws if the outage goes on", async () => {
+test("on timeout, a wait returns the unfinished task, or throws if the cluster is still unreachable", async () => {
   const timeout_ms = HOUR / 6;
   expect(await settled(clientOf({ cuts_ms: 19_000 }).tasks.wait(ID, { timeout_ms }))).toMatchObject([
     { status: "pending" },
@@ -76,12 +79,12 @@ test("at its timeout, a wait returns the open task, or throws if the outage goes
   ]);
 });
 
-test("a short wait is repeated for as long as any other call", async () => {
+test("a wait with a short timeout is retried for as long as any other call", async () => {
   const [task] = await settled(clientOf({ outage: [0, 10_000] }).tasks.wait(ID, { timeout_ms: 100 }));
   expect(task).toMatchObject({ status: "pending" });
 });
 
-/** Only the host `good` answers. */
+/** A `fetch` that hangs for every host except `good`. */
 const silentFetch: typeof fetch = (url, init) =>
   new Promise((resolve, reject) => {
     if (String(url).includes("good")) resolve(Response.json({ task_id: ID, status: "pending" }));
@@ -92,12 +95,12 @@ test.each([
   [0, 10_000],
   [1_000, 3_000],
   [60_000, 62_000],
-])("on a silent host, a wait of %i ms ends after %i ms", async (timeout_ms, end_ms) => {
+])("with an unresponsive host, a wait of %i ms fails after %i ms", async (timeout_ms, end_ms) => {
   const { tasks } = createClient({ url: "http://localhost", fetch: silentFetch });
   expect(await settled(tasks.wait(ID, { timeout_ms }))).toMatchObject([{ code: "unreachable" }, end_ms]);
 });
 
-test("a short wait gets past a silent host", async () => {
+test("a short wait fails over from an unresponsive host", async () => {
   const { tasks } = createClient({
     url: "http://silent.localhost,http://good.localhost",
     fetch: silentFetch,
@@ -105,13 +108,13 @@ test("a short wait gets past a silent host", async () => {
   expect(await settled(tasks.wait(ID, { timeout_ms: 100 }))).toMatchObject([{ status: "pending" }, 2_100]);
 });
 
-test("Cloudflare's refusal of a request between two Workers ends a wait, and names the remedy", async () => {
+test("Cloudflare's error 1042 fails a wait, and the message suggests a service binding", async () => {
   const fetch = async () => new Response("error code: 1042", { status: 404 });
   const [error] = await settled(createClient({ url: "http://localhost", fetch }).tasks.wait(ID));
   expect(error).toMatchObject({ retryable: false, message: expect.stringContaining("service binding") });
 });
 
-test("the time for repeats counts from the first failure", async () => {
+test("the retry window starts at the first failure", async () => {
   let requests = 0;
   const client = createClient({
     url: "http://localhost",

@@ -1,11 +1,11 @@
-/** Node's limit on the wait for headers is five minutes. Here the process has a shorter one. */
+/** Long calls must not be subject to Node's five-minute headers timeout. The test shortens that timeout. */
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { createChannel } from "../../src/client/channel.ts";
 
-test("a call that may take a quarter of an hour outlasts Node's wait for headers", async () => {
+test("a 15-minute call isn't limited by Node's headers timeout", async () => {
   const arrived = Promise.withResolvers<ServerResponse>();
   const server = createServer(({ url }, response) => {
     if (url === "/") response.end();
@@ -28,7 +28,7 @@ test("a call that may take a quarter of an hour outlasts Node's wait for headers
   const call = { method: "POST", path: "/slow", wait_ms: 900_000 } as const;
   const answer = createChannel({ url, retry_for_ms: 0 })(call);
   const response = await arrived.promise;
-  // The call is answered only after a later request has run into Node's limit.
+  // Respond only after a later request has hit Node's timeout.
   await expect(fetch(`${url}/silent`)).rejects.toThrow();
   response.end('{"request_id":"r"}');
   expect((await answer).status).toBe(200);

@@ -1,4 +1,4 @@
-/** Answers that come from a proxy in front of the cluster. */
+/** Tests how the client handles responses from a proxy in front of the cluster. */
 import { createHash } from "node:crypto";
 import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
@@ -30,7 +30,7 @@ test.each([408, 499, 502, 504, 522])("%i is retried without regard to its Retry-
   expect(await createClient({ url }).workers.list()).toEqual({ items: [] });
 });
 
-test("a pool delivers its result at once after Cloudflare's 504, and keeps it through a login page", async () => {
+test("a pool retries its delivery promptly after Cloudflare's 504, and again after a login page", async () => {
   const { url, seen } = await scriptedServer(
     answering(504, {}, { "retry-after": "120" }),
     answering(200, { status: "ok" }),
@@ -44,7 +44,7 @@ test("a pool delivers its result at once after Cloudflare's 504, and keeps it th
   expect(seen).toHaveLength(3);
 });
 
-test("no method takes a gateway's JSON for Troika's answer", async () => {
+test("no method mistakes a gateway's JSON for a response from Troika", async () => {
   const { url } = await scriptedServer(answering(200, { status: "ok", success: true }));
   const client = createClient({ url });
   const { tasks, files, workers, events, operations, circuits, cluster, tokens, ...others } = client;
@@ -102,14 +102,14 @@ test("a proxy's 404 is not final, and another address is tried", async () => {
   });
 });
 
-test("Retry-After is seconds or a date, is bounded, and is never shortened by jitter", () => {
+test("Retry-After can be seconds or a date, is capped, and is never shortened by jitter", () => {
   const headers = ["2", "Thu, 01 Jan 1970 00:00:00 GMT", "Fri, 01 Jan 2100 00:00:00 GMT", "soon", ""];
   expect(headers.map(retryAfterMs)).toEqual([2_000, 0, 3_600_000, undefined, undefined]);
   const pauses = Array.from({ length: 2_000 }, (_, failures) => backoff(failures, { retry_after_ms: 4_000 }));
   expect(pauses.filter((ms) => !(ms >= 4_000 && ms <= 5_000))).toEqual([]);
 });
 
-test("after a proxy has ended parts that shared a slow link, they go one at a time", async () => {
+test("an upload sends parts one at a time after a proxy aborts concurrent parts on a slow link", async () => {
   const stored: string[] = [];
   let sending = 0;
   let shared = false;

@@ -25,8 +25,8 @@ afterEach(async () => {
 });
 
 /**
- * Responds to the nth request with the nth response, and to all further ones with the last. `hang up` cuts the
- * connection.
+ * Starts a server that handles the nth request with the nth handler, and all further requests with the last
+ * one. Use `hangUp` to drop the connection.
  */
 export async function scriptedServer(
   ...answers: readonly ((response: ServerResponse) => void)[]

@@ -1,4 +1,4 @@
-/** `tasks.waitMany` and its route, on a real cluster. Tasks end by being cancelled. */
+/** Tests `tasks.waitMany` and its route on a real cluster. The tests finish tasks by canceling them. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { WAITED_TASKS_MAX } from "../../src/api/constants.ts";
 import type { EndedTasks } from "../../src/api/tasks.ts";
@@ -30,7 +30,7 @@ async function all(tasks: AsyncIterable<EndedTask>, into: EndedTask[] = []): Pro
   return into;
 }
 
-test("the response comes when the first task ends, with that task as GET shows it", async () => {
+test("the route responds when the first task finishes, in the same format as GET", async () => {
   const task_ids = await submit(3);
   const [, second = ""] = task_ids;
   expect((await cluster.post(PATH, { task_ids, wait: 0.05 })).body).toMatchObject({
@@ -44,14 +44,14 @@ test("the response comes when the first task ends, with that task as GET shows i
 });
 
 test.each([[[]], [["t"]], [Array(WAITED_TASKS_MAX + 1).fill(UNKNOWN)]])(
-  "a list that is empty, has no ids or is too long is refused (%#)",
+  "an empty, malformed or oversized ID list is rejected (%#)",
   async (task_ids) => {
     const { status, body } = await cluster.post(PATH, { task_ids });
     expect([status, body.detail]).toEqual([400, expect.stringContaining("task_ids")]);
   },
 );
 
-test("each task is yielded once, also if the answers need several responses and some ids are unknown", async () => {
+test("each task is yielded once, even across several responses and with unknown IDs", async () => {
   const task_ids = [...(await submit(300)), ...(await submit(300))];
   await client.tasks.bulk({ action: "cancel", filter: { circuit: "noop" } });
   expect((await cluster.post<EndedTasks>(PATH, { task_ids })).body.more).toBe(true);
@@ -62,7 +62,7 @@ test("each task is yielded once, also if the answers need several responses and 
   ]);
 });
 
-test("ids that arrive one by one take four connections, and none is missed when the leader stops", async () => {
+test("streamed IDs use at most four connections, and none is missed when the leader stops", async () => {
   let [open, open_max, requests] = [0, 0, 0];
   const counting = createClient({
     url: cluster.url,
@@ -94,7 +94,7 @@ test("ids that arrive one by one take four connections, and none is missed when 
   expect(open_max).toBe(4);
 });
 
-test("an error of the source and an abort end the loop, and no ids end it at once", async () => {
+test("iteration stops on a source error or an abort, and immediately for an empty list", async () => {
   const task_ids = await submit(1);
   function* broken(): Generator<string> {
     yield* task_ids;
@@ -108,7 +108,7 @@ test("an error of the source and an abort end the loop, and no ids end it at onc
   expect(await all(client.tasks.waitMany([]))).toEqual([]);
 });
 
-test("a router without the route is asked for one task at a time", async () => {
+test("waitMany falls back to one request per task if the router doesn't have the route", async () => {
   const task_ids = await submit(6);
   for (const task_id of task_ids) await client.tasks.cancel(task_id);
   const older = createClient({
@@ -119,7 +119,7 @@ test("a router without the route is asked for one task at a time", async () => {
   expect(tasks.map(({ task_id }) => task_id).sort()).toEqual([UNKNOWN, ...task_ids].sort());
 });
 
-test("a wait outlasts a busy cluster, unless its caller limits the repeats", async () => {
+test("a wait retries while the cluster is overloaded, unless the caller limits retries", async () => {
   const busy = failing(503, "overloaded", true, { "retry-after": "0" });
   const { url } = await scriptedServer(busy, busy, answering(200, { task_id: "t", status: "completed" }));
   const { tasks } = createClient({ url, retry_for_ms: 0 });
@@ -127,7 +127,7 @@ test("a wait outlasts a busy cluster, unless its caller limits the repeats", asy
   expect((await tasks.wait(UNKNOWN)).status).toBe("completed");
 });
 
-test("a long poll that fails after its time for repeats has passed is still repeated", async () => {
+test("a failed long poll is retried even if it ran for longer than retry_for_ms", async () => {
   const late = (response: Parameters<ReturnType<typeof failing>>[0]) =>
     void setTimeout(failing(503, "no-leader", true), 300, response);
   const { url } = await scriptedServer(late, answering(200, { task_id: "t", status: "completed" }));

@@ -1,4 +1,4 @@
-/** Parts that are streamed, and the limit on the time without progress. */
+/** Tests streamed part uploads and their stall timeout. */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -18,7 +18,10 @@ afterEach(() => {
 const stored = answering(200, { file_id: "f" });
 type Put = (request: IncomingMessage, response: ServerResponse) => unknown;
 
-/** A cluster that wants the file as one part, and handles each attempt with the next of `puts`. */
+/**
+ * Returns the files API for a fake cluster that expects a single part, and handles each upload attempt with
+ * the next handler in `puts`.
+ */
 async function filesOf(...puts: Put[]) {
   const server = createServer((request, response) => {
     if (request.method === "PUT") return void puts.shift()?.(request, response);
@@ -32,8 +35,8 @@ async function filesOf(...puts: Put[]) {
 
 const known = { sha256: "0".repeat(64) };
 
-test("a part is sent again if the connection stops taking it, also through a redirect", async () => {
-  // The limit doubles for the second attempt, and is then longer than a pause of a busy machine.
+test("a stalled part is resent, even through a redirect", async () => {
+  // The timeout doubles for the second attempt, which is enough to tolerate pauses on a busy machine.
   stall.ms = 2_000;
   const sizes: unknown[] = [];
   const files = await filesOf(
@@ -50,7 +53,7 @@ test("a part is sent again if the connection stops taking it, also through a red
   expect(sizes).toEqual([2 ** 24, 2 ** 24]);
 });
 
-test("a part that takes longer than the limit is not ended while it moves", async () => {
+test("a slow part doesn't time out while it is making progress", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   let elapsed_ms = 0;
   const part = new PartBody(2 ** 22, async (start, end) => {
@@ -64,7 +67,7 @@ test("a part that takes longer than the limit is not ended while it moves", asyn
   expect([sent.byteLength, attempt.signal.aborted]).toEqual([2 ** 22, false]);
 });
 
-test("a refusal of a part and an error of the disk are no outage", async () => {
+test("a rejected part and a disk error aren't retried", async () => {
   const files = await filesOf((_, response) => failing(401, "unauthorized", false)(response));
   expect((await errorOf(files.upload(new Uint8Array(9)))).code).toBe("unauthorized");
   const slice = () => ({ arrayBuffer: () => Promise.reject(new Error("the disk has failed")) });

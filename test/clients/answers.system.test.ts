@@ -1,4 +1,7 @@
-/** What the four clients do when another server answers in Troika's place, and which requests go through a proxy. */
+/**
+ * Tests how the four clients handle responses that don't come from Troika, and which requests they send
+ * through a proxy.
+ */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:http";
@@ -24,7 +27,7 @@ import {
   written,
 } from "./suite.ts";
 
-/** A proxy that records each request, and refuses it. */
+/** Starts a proxy that records and rejects every request. */
 async function startProxy(context: TestContext) {
   const seen: string[] = [];
   const server = createServer((request, response) => {
@@ -45,41 +48,38 @@ async function startProxy(context: TestContext) {
 describe.skipIf(!hasToolchains)("the clients", () => {
   useCluster();
 
-  describe("another server's answer", () => {
-    test.concurrent.for(ALL)(
-      "%s: it is no success of any method, and ends a wait",
-      async (language, context) => {
-        const { relays, run, ask } = await connect(language, context);
-        const [id, path] = [await idleTask(), newPath()];
-        const file = await run<StoredFile>({ do: "upload", path: written("a file") });
-        const operations: Operation[] = [
-          { do: "submit", circuit: "idle", request: { input: unique() } },
-          { do: "batch", circuit: "idle", requests: [{ input: unique() }] },
-          { do: "cancel", id },
-          { do: "retry", id },
-          { do: "delete", id },
-          { do: "list", filter: {} },
-          { do: "wait", id, timeout_ms: 600_000, path },
-          { do: "wait_many", ids: [id], later: [] },
-          { do: "upload", path: written("another file") },
-          { do: "download", file, path },
-        ];
-        if (language !== "javascript")
-          operations.push({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` });
-        for (const [reply, shown] of FINAL) {
-          relays.fail(() => reply);
-          for (const operation of operations) {
-            const { value, error = (value as { error?: never }[] | null)?.[0]?.error } = await ask(operation);
-            const what = `${operation.do} with ${reply.status} ${shown}`;
-            expect(error, what).toMatchObject({ code: "unexpected-answer", retryable: false });
-            for (const part of ["https://127.0.0.1:", String(reply.status), shown])
-              expect(error?.message, what).toContain(part);
-            expect(error?.message, what).not.toContain("\u001b");
-          }
+  describe("a response from another server", () => {
+    test.concurrent.for(ALL)("%s: fails every method, including waits", async (language, context) => {
+      const { relays, run, ask } = await connect(language, context);
+      const [id, path] = [await idleTask(), newPath()];
+      const file = await run<StoredFile>({ do: "upload", path: written("a file") });
+      const operations: Operation[] = [
+        { do: "submit", circuit: "idle", request: { input: unique() } },
+        { do: "batch", circuit: "idle", requests: [{ input: unique() }] },
+        { do: "cancel", id },
+        { do: "retry", id },
+        { do: "delete", id },
+        { do: "list", filter: {} },
+        { do: "wait", id, timeout_ms: 600_000, path },
+        { do: "wait_many", ids: [id], later: [] },
+        { do: "upload", path: written("another file") },
+        { do: "download", file, path },
+      ];
+      if (language !== "javascript")
+        operations.push({ do: "call", method: "POST", path: `/api/v1/tasks/${id}/cancel` });
+      for (const [reply, shown] of FINAL) {
+        relays.fail(() => reply);
+        for (const operation of operations) {
+          const { value, error = (value as { error?: never }[] | null)?.[0]?.error } = await ask(operation);
+          const what = `${operation.do} with ${reply.status} ${shown}`;
+          expect(error, what).toMatchObject({ code: "unexpected-answer", retryable: false });
+          for (const part of ["https://127.0.0.1:", String(reply.status), shown])
+            expect(error?.message, what).toContain(part);
+          expect(error?.message, what).not.toContain("\u001b");
         }
-        expect(existsSync(path)).toBe(false);
-      },
-    );
+      }
+      expect(existsSync(path)).toBe(false);
+    });
 
     each(ALL, "the other addresses are tried, and the one that is Troika's is kept", async (client) => {
       client.relays.fail(({ relay }) => [FINAL[0]?.[0], LOGIN_PAGE][relay]);
@@ -129,7 +129,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
   });
 
-  describe("an outage of a proxy", () => {
+  describe("a proxy outage", () => {
     each(ALL, "a gateway's 503 with a code and a detail is retried", async ({ relays, submit }) => {
       relays.fail(inTurn(SUBMISSION, ...Array(4).fill(GATEWAY_BUSY)));
       await submit();
@@ -137,7 +137,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
 
     test.concurrent.for(ALL)(
-      "%s: the Retry-After of Cloudflare's error pages does not count",
+      "%s: Retry-After is ignored on Cloudflare's error pages",
       async (language, context) => {
         const { relays, submit } = await connect(language, context, {}, 15_000);
         const statuses = [502, 502, 502, 504, 504, 504, 500, 520, 522] as const;
@@ -193,9 +193,10 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
   });
 
-  // Linux has no store beside OpenSSL's, so the program adds the authority to truststore's context, as a keychain would.
+  // Linux has no trust store other than OpenSSL's, so the script simulates a keychain by adding the CA to
+  // truststore's context.
   test.runIf(ALL.includes("python"))(
-    "python: an authority that only the system's store has is trusted",
+    "python: trusts a CA that is only in the system trust store",
     async (context) => {
       const relays = await startRelays(cluster.url, tls);
       context.onTestFinished(relays.closeAll);
@@ -225,7 +226,7 @@ for truststore.SSLContext in truststore.SSLContext, Keychain:
     },
   );
 
-  test.concurrent.for(OTHERS)("%s: SSL_CERT_FILE can name the authority", async (language, context) => {
+  test.concurrent.for(OTHERS)("%s: trusts the CA in SSL_CERT_FILE", async (language, context) => {
     const variables = { NODE_EXTRA_CA_CERTS: "", SSL_CERT_FILE: tls.certificateFile };
     const id = await (await connect(language, context, variables)).submit();
     expect((await cluster.client.tasks.get(id)).owner).toBe("ann");

@@ -1,4 +1,7 @@
-/** The contracts of snarkjs accept the calldata of JavaScript and Python in a real EVM, and the other clients return the same values. */
+/**
+ * Checks in a real EVM that snarkjs's verifier contracts accept calldata from the JavaScript and Python
+ * clients, and that the other clients return the same values.
+ */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { CircuitDefinition } from "../../src/api/circuits.ts";
 import { publicWitness } from "../../src/proofs/systems/gnark/files.ts";
@@ -26,7 +29,7 @@ for task_id, contract in json.loads(os.environ["CONTRACTS"]):
     print(*(verifier.functions.verifyProof(*proof, each).call() for each in (signals, signals[::-1])))
 `;
 
-/** The ids of completed tasks, by the name of their proof. */
+/** Maps each proof's name to the ID of its completed task. */
 const tasks = new Map<string, string>();
 const idOf = (name: string): string => tasks.get(name) ?? "";
 
@@ -42,7 +45,7 @@ async function complete(what: string, definition: object, proof: unknown, public
   await workers.complete(lease?.lease_id ?? "", { worker_id: name, proof, public_inputs });
 }
 
-/** Writes values as the drivers do. */
+/** Formats values as strings, in the same way as the test drivers. */
 function asTexts(value: unknown, inHex: boolean): unknown {
   if (Array.isArray(value)) return value.map((part) => asTexts(part, inHex));
   return inHex && typeof value === "bigint" ? `0x${value.toString(16).padStart(64, "0")}` : String(value);
@@ -75,7 +78,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     afterAll(() => evm?.close());
 
     test.each(ON_BN254)(
-      "ethers and viem: $protocol is valid, but not with other signals",
+      "ethers and viem: the $protocol proof verifies, and fails with different signals",
       async ({ protocol }) => {
         const [ethers, viem] = [library("ethers"), library("viem")];
         const { address, abi } = contracts.get(idOf(protocol)) ?? {};
@@ -91,7 +94,9 @@ describe.skipIf(!hasToolchains)("calldata", () => {
       },
     );
 
-    test("web3.py: all three are valid, but not with other signals", { timeout: BUILD_MS }, async () => {
+    test("web3.py: all three proofs verify, and fail with different signals", {
+      timeout: BUILD_MS,
+    }, async () => {
       const printed = await shell(".", 'python3 -c "$WEB3"', {
         PYTHONPATH: pythonPath("web3==8.0.0"),
         CONTRACTS: JSON.stringify([...contracts]),
@@ -104,11 +109,14 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     });
   });
 
-  test.each(GNARK)("of gnark's %s is the bytes of MarshalSolidity, and the signals", async (name) => {
-    const { files, public: witness } = gnarkVector(name);
-    const expected = [files.proof_solidity, publicWitness(witness).map(BigInt)];
-    expect(await cluster.client.tasks.calldata(idOf(name))).toEqual(expected);
-  });
+  test.each(GNARK)(
+    "for gnark's %s consists of MarshalSolidity's bytes and the public signals",
+    async (name) => {
+      const { files, public: witness } = gnarkVector(name);
+      const expected = [files.proof_solidity, publicWitness(witness).map(BigInt)];
+      expect(await cluster.client.tasks.calldata(idOf(name))).toEqual(expected);
+    },
+  );
 
   test.concurrent.for(ALL)("%s: has the same values and types for each system", async (language, context) => {
     const { run } = await connect(language, context);
@@ -123,7 +131,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     expect(error).toMatchObject({ code: "invalid-request", message: expect.stringContaining("BN254") });
   });
 
-  test("is refused for a task without a proof", async () => {
+  test("is unavailable for a task without a proof", async () => {
     await expect(cluster.client.tasks.calldata(await idleTask())).rejects.toMatchObject({
       code: "proof-not-found",
     });

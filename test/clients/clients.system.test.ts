@@ -1,4 +1,4 @@
-/** Requests, tasks, batches and files of the four clients, and the three `job` helpers. */
+/** Tests requests, tasks, batches and files in all four clients, and the three `job` helpers. */
 import { randomBytes, randomUUID } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -84,7 +84,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         relays.fail(({ relay }) => (relay === silent ? "silence" : undefined));
         await cluster.client.tasks.cancel(id);
         expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
-        // A client that only times out needs 35 seconds here, and many minutes for the upload.
+        // A client that relied on timeouts alone would take 35 seconds here, and many minutes for the upload.
         const [first = 0, second = Infinity] = relays.saw(/\?wait=/).map(({ at }) => at);
         expect(second - first).toBeLessThan(15_000);
         silent = -1;
@@ -98,20 +98,23 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    test.concurrent.for(ALL)("%s: an outage ends a submission, but no wait", async (language, context) => {
-      const { relays, ask } = await connect(language, context, {}, 300);
-      const { task_id: id } = await cluster.client.tasks.submit("idle", { input: JSON.parse(unique()) });
-      await cluster.client.tasks.cancel(id);
-      relays.fail(() => problem(503, "no-leader"));
-      const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
-      expect(error).toMatchObject({ code: "no-leader", retryable: true });
-      const until = performance.now() + 1_500;
-      relays.fail(({ at }) => (at < until ? BAD_GATEWAY : undefined));
-      expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
-    });
+    test.concurrent.for(ALL)(
+      "%s: a submission gives up during an outage, but a wait keeps retrying",
+      async (language, context) => {
+        const { relays, ask } = await connect(language, context, {}, 300);
+        const { task_id: id } = await cluster.client.tasks.submit("idle", { input: JSON.parse(unique()) });
+        await cluster.client.tasks.cancel(id);
+        relays.fail(() => problem(503, "no-leader"));
+        const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
+        expect(error).toMatchObject({ code: "no-leader", retryable: true });
+        const until = performance.now() + 1_500;
+        relays.fail(({ at }) => (at < until ? BAD_GATEWAY : undefined));
+        expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
+      },
+    );
 
     test.concurrent.for(ALL)(
-      "%s: a host of an unknown authority gets no request",
+      "%s: no request is sent to a host whose CA is unknown",
       async (language, context) => {
         const { relays, ask } = await connect(language, context, { NODE_EXTRA_CA_CERTS: "" }, 600_000);
         const { error } = await ask({ do: "submit", circuit: "idle", request: {} });
@@ -120,19 +123,22 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    test.concurrent.for(ALL)("%s: the token's file wins, and can be replaced", async (language, context) => {
-      const path = written("\ufeffbob\r\n");
-      const { submit } = await connect(language, context, { TROIKA_TOKEN_FILE: path });
-      const owners = [];
-      for (const next of ["", Buffer.from("\ufeffadmin\r\n", "utf16le"), ""]) {
-        owners.push((await cluster.client.tasks.get(await submit())).owner);
-        writeFileSync(path, next);
-      }
-      expect(owners).toEqual(["bob", "bob", "admin"]);
-    });
+    test.concurrent.for(ALL)(
+      "%s: the token file takes precedence, and is reloaded when it changes",
+      async (language, context) => {
+        const path = written("\ufeffbob\r\n");
+        const { submit } = await connect(language, context, { TROIKA_TOKEN_FILE: path });
+        const owners = [];
+        for (const next of ["", Buffer.from("\ufeffadmin\r\n", "utf16le"), ""]) {
+          owners.push((await cluster.client.tasks.get(await submit())).owner);
+          writeFileSync(path, next);
+        }
+        expect(owners).toEqual(["bob", "bob", "admin"]);
+      },
+    );
 
     test.concurrent.for(OTHERS)(
-      "%s: a wrong variable is named, and no token is shown",
+      "%s: an invalid environment variable is reported without revealing the token",
       async (language, context) => {
         const cases = [
           [{ TROIKA_URL: "localhost:1" }, "http://"],
@@ -206,14 +212,15 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
 
     test.concurrent.for(ALL)(
-      "%s: a task can be cancelled and retried, and outlasts a wait",
+      "%s: a task can be canceled and retried, and stays pending after a wait times out",
       async (language, context) => {
         const { submit, run, ask } = await connect(language, context);
         const id = await submit();
         await run({ do: "cancel", id });
         expect((await ask({ do: "wait", id, timeout_ms: 60_000, path: "" })).error?.code).toBe("cancelled");
         await run({ do: "retry", id });
-        // The JavaScript client reports `unreachable` if the last answer is two seconds late, unless the timeout is 0.
+        // Unless the timeout is 0, the JavaScript client reports `unreachable` if the last response is two
+        // seconds late.
         const timeout_ms = language === "javascript" ? 0 : 200;
         expect((await ask({ do: "wait", id, timeout_ms, path: "" })).error?.code).toBe("timeout");
         expect((await cluster.client.tasks.get(id)).status).toBe("pending");
@@ -267,7 +274,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    test("all wait and submit through a change of the leader", async (context) => {
+    test("all clients keep waiting and submitting through a leader change", async (context) => {
       const clients = await Promise.all(ALL.map((language) => connect(language, context)));
       const submitters = await Promise.all(ALL.map((language) => connect(language, context)));
       await cluster.client.circuits.pause("echo");
@@ -348,7 +355,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
 
     test.concurrent.for(ALL)(
-      "%s: an upload that has failed sends only the rest next time",
+      "%s: retrying a failed upload sends only the missing parts",
       async (language, context) => {
         const { ask, run, relays } = await connect(language, context, {}, 300);
         const content = randomBytes(6 * PART_BYTES);
@@ -380,7 +387,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
 
     test.concurrent.for(ALL)(
-      "%s: an upload that another one overtakes succeeds",
+      "%s: an upload succeeds if a concurrent upload of the same file finishes first",
       async (language, context) => {
         const [slow, fast] = [await connect(language, context), await connect(language, context)];
         const upload = { do: "upload", path: written(randomBytes(2 * PART_BYTES)) } as const;
@@ -451,7 +458,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(await outputOf(id)).toBe(`${first} ${id} 18446744073709551615 the-key 0`);
     });
 
-    test("a bad input fails its task at once, and a panic or an error only its attempt", async () => {
+    test("a bad input fails the task immediately, while a panic or an error fails only the attempt", async () => {
       const first = await pid();
       for (const input of [{ do: "no-proof" }, { do: "copy" }, { do: "describe", n: "secret" }]) {
         const output = await outputOf(await submitted(input));
@@ -466,7 +473,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       }
     });
 
-    test("a fault of the machine, or one that passes, spends no attempt", async () => {
+    test("machine and transient failures don't count as attempts", async () => {
       for (const cause of ["transient", "machine"]) {
         const id = await submitted({ do: cause });
         expect(await firstFailure(id)).toMatchObject({
@@ -478,7 +485,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       }
     });
 
-    test("progress reaches clients, and SIGTERM spends no attempt", async () => {
+    test("progress reaches clients, and SIGTERM doesn't count as an attempt", async () => {
       const [first, until] = [await pid(), newPath()];
       const id = await submitted({ do: "hold", until });
       await eventually(

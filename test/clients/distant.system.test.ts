@@ -1,6 +1,7 @@
 /**
- * A machine with only IPv4 is far from a server whose name has both kinds of addresses. The machine is a network namespace, in which
- * the first packet of each connection is dropped, so that connecting takes a second.
+ * Simulates an IPv4-only machine on a high-latency link to a server with both IPv4 and IPv6 addresses. The
+ * machine is a network namespace that drops the first packet of each connection, so connecting takes a
+ * second.
  */
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -87,7 +88,7 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
     }
     const evaluate = (code: string) => node("--input-type=module", "--eval", code);
 
-    test("Node's own fetch does not connect, and the client leaves that default alone", async () => {
+    test("the client connects without changing Node's default fetch, which still times out", async () => {
       const outcome = await evaluate(`
       const { createClient } = await import(${JSON.stringify(inCheckout("src/client/index.ts"))});
       await createClient({ url: "${SERVER}", retry_for_ms: 0 }).tasks.submitMerkle({ leaves: ["0x01"] });
@@ -118,7 +119,7 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
       },
     );
 
-    test("the command line connects, also where it does not use the client", async () => {
+    test("the CLI connects, even where it uses plain fetch", async () => {
       const main = inCheckout("cli/main.ts");
       expect(await node(main, "cluster", "--url", SERVER)).toMatch(/^healthy/);
       const afterMain = `process.argv = ["node", "troika", "--version"];
@@ -127,7 +128,7 @@ describe.skipIf(!hasToolchains || linksMissing() !== undefined)(
       expect(await evaluate(afterMain)).toMatch(/200\n$/);
     });
 
-    test("a pool that runs as a library downloads", async () => {
+    test("a pool can download files when it is used as a library", async () => {
       const body = await evaluate(`
       const { download } = await import(${JSON.stringify(inCheckout("worker-sim/artifacts/download.ts"))});
       const options = { rules: { hosts: {}, loopback: true }, signal: AbortSignal.timeout(20_000) };

@@ -1,10 +1,16 @@
-/** Each client has a driver: a program that reads operations as lines of JSON, and answers each with one line. */
+/**
+ * Controls the clients' test drivers. A driver is a program that reads one JSON operation per line, runs it
+ * with its client, and prints a one-line response.
+ */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { FieldError } from "../../src/api/problem.ts";
 import type { StoredFile } from "../../src/client/index.ts";
 
-/** Has the options of the API, except that the input is a text of JSON, and that files are paths. */
+/**
+ * A submission with the same options as the API, except that `input` is JSON text and `files` are local
+ * paths.
+ */
 export interface Request {
   readonly input?: string;
   readonly files?: Readonly<Record<string, string>>;
@@ -12,33 +18,40 @@ export interface Request {
 }
 
 export type Operation =
-  /** `submit_new` answers `{id, existed}`. */
+  /** `submit_new` returns `{id, existed}`. */
   | { do: "submit" | "submit_new"; circuit: string; request: Request }
   | { do: "batch"; circuit: string; requests: readonly Request[] }
   | { do: "wait"; id: string; timeout_ms: number; path: string }
   /**
-   * Adds `later` to the running wait when the first task has ended. Answers `{id, status}` for each task, in order. Only Python has
-   * `timeout_ms`, and then ends the list with "timeout".
+   * Waits for `ids`, and adds `later` to the same wait once the first task finishes. Returns `{id, status}`
+   * for each task, in order of completion. Only Python supports `timeout_ms`, and appends "timeout" to the
+   * list when it expires.
    */
   | { do: "wait_many"; ids: readonly string[]; later: readonly string[]; timeout_ms?: number }
-  /** Runs a single wait for each id, all at once. Answers the statuses. */
+  /** Runs a separate wait for each ID concurrently, and returns the statuses. */
   | { do: "wait_each"; ids: readonly string[] }
-  /** Answers numbers in decimal, and bytes with `0x`. In Rust the caller chooses the types, so all values have `0x`. */
+  /**
+   * Returns numbers in decimal, and bytes as `0x` hex. Rust leaves the types to the caller, so it returns
+   * every value as hex.
+   */
   | { do: "calldata"; id: string }
-  /** Answers the ids of all pages. */
+  /** Returns the task IDs from all pages. */
   | { do: "list"; filter: { status?: string; circuit?: string; tag?: string; name?: string; limit?: number } }
   | { do: "cancel" | "retry" | "delete"; id: string }
-  /** These three keep files in memory. Bytes are hexadecimal, and `read` answers those of a task's result. */
+  /** The next three operations use in-memory files, encoded as hex. `read` returns a task's result. */
   | { do: "upload_bytes"; hex: string }
   | { do: "submit_bytes"; circuit: string; files: Readonly<Record<string, string>> }
   | { do: "read"; id: string }
-  /** Shortens the minute after which a transfer without progress is retried. */
+  /** Overrides the one-minute timeout after which a stalled transfer is retried. */
   | { do: "stall_after"; ms: number }
   | { do: "upload"; path: string }
   | { do: "download"; file: StoredFile; path: string }
   | { do: "call"; method: string; path: string; body?: unknown };
 
-/** Beside the codes of the API, an error can have `timeout`, `local`, or the status of a task that has ended without a result. */
+/**
+ * A driver's response. `error.code` is an API error code, `timeout`, `local`, or the status of a task that
+ * finished without a result.
+ */
 export interface Answer<Value = unknown> {
   readonly value?: Value;
   readonly error?: {
@@ -66,7 +79,7 @@ export function startDriver(
     return JSON.parse(value);
   }
 
-  /** Throws if the operation fails. */
+  /** Runs an operation and returns its value, or throws if it fails. */
   async function run<Value = string>(operation: Operation): Promise<Value> {
     const { value, error } = await ask<Value>(operation);
     if (error !== undefined) throw new Error(`${operation.do}: ${JSON.stringify(error)}\n${log}`);

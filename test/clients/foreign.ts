@@ -1,6 +1,6 @@
 /**
- * Answers of servers that stand in front of a cluster, for the relays. Those of Cloudflare follow its documentation: "Error responses"
- * for the edge, and the pages on Access and on challenges.
+ * Canned responses from proxies and gateways, for the relays to send. The Cloudflare ones are based on its
+ * documentation: "Error responses" for the edge, and the pages on Access and challenges.
  */
 import type { Reply, Seen } from "./relays.ts";
 
@@ -12,7 +12,9 @@ const CLOUDFLARE = { server: "cloudflare", "cf-ray": "8f1c2d3e4a5b6c7d-FRA" };
 
 const RETRY_AFTER_S = { 500: 30, 502: 60, 504: 120, 520: 60, 522: 120, 524: 120 } as const;
 
-/** An error of Cloudflare's edge. It is a page, or a problem (RFC 9457) if the request accepts JSON. */
+/**
+ * Returns a Cloudflare edge error: an HTML page, or problem details (RFC 9457) if the request accepts JSON.
+ */
 export function edgeError(status: keyof typeof RETRY_AFTER_S, { headers: { accept = "" } }: Seen): Reply {
   const retry_after = RETRY_AFTER_S[status];
   const headers = { ...CLOUDFLARE, "retry-after": String(retry_after) };
@@ -24,7 +26,10 @@ export function edgeError(status: keyof typeof RETRY_AFTER_S, { headers: { accep
   return { status, headers: { ...headers, ...JSON_TYPE }, body: JSON.stringify(body) };
 }
 
-/** Access sends a request without its cookie to a login page on another origin, with a signed token in the query. */
+/**
+ * Returns Cloudflare Access's response to a request without its cookie: a redirect to a login page on another
+ * origin, with a signed token in the query.
+ */
 export function accessRedirect(login_origin: string): Reply {
   const location = `${login_origin}/cdn-cgi/access/login/troika.example?meta=SIGNED-TOKEN&redirect_url=%2F`;
   return { status: 302, headers: { ...CLOUDFLARE, ...HTML, location }, body: page("302 Found") };
@@ -32,9 +37,9 @@ export function accessRedirect(login_origin: string): Reply {
 
 export const LOGIN_PAGE: Reply = { status: 200, headers: HTML, body: page("Sign in to Access") };
 
-/** Each answer that no repeat can change, with the words by which an error must show it. */
+/** Non-retryable responses, each paired with the text that the client's error must include. */
 export const FINAL: readonly (readonly [Reply, string])[] = [
-  // Caddy answers like this for a host name that it has no site for.
+  // Caddy sends this for a hostname that has no configured site.
   [{ status: 200, headers: { server: "Caddy", "content-length": "0" } }, "empty"],
   [
     {
@@ -47,7 +52,7 @@ export const FINAL: readonly (readonly [Reply, string])[] = [
   [{ status: 200, headers: { "content-type": "text/plain" }, body: "default\u001b[2J backend" }, "backend"],
   [{ status: 204 }, "empty"],
   [LOGIN_PAGE, "Sign in to Access"],
-  // Bot Fight Mode answers with a challenge that only a browser can solve.
+  // Bot Fight Mode responds with a challenge that only a browser can solve.
   [
     {
       status: 403,
@@ -59,7 +64,7 @@ export const FINAL: readonly (readonly [Reply, string])[] = [
   [{ status: 401, headers: JSON_TYPE, body: '{"code":"unauthorized","detail":"no API key"}' }, "no API key"],
 ];
 
-/** It has two fields of Troika's problems. */
+/** A gateway error that resembles Troika's own, because it also has `code` and `detail` fields. */
 export const GATEWAY_BUSY: Reply = {
   status: 503,
   headers: JSON_TYPE,

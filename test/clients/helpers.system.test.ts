@@ -1,6 +1,6 @@
 /**
- * One suite for the three `job` helpers, under the pool's code for commands. A prover under a helper must be as safe as a plain
- * command. clients.system.test.ts runs the helpers with a cluster.
+ * Runs the three `job` helpers under the pool's command prover. A prover that uses a helper must be as safe
+ * as a plain command. clients.system.test.ts tests the helpers with a cluster.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
@@ -34,7 +34,10 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     return { result, failure };
   }
 
-  /** Gives the program one line without a pool, as another version of the pool would write it. */
+  /**
+   * Sends one job directly to the program, bypassing the pool, so that a test can imitate other pool
+   * versions.
+   */
   function ask(language: Language, input: object, fields: object) {
     const files = mkdtempSync(join(root, "job-"));
     const [path, output] = [join(files, "input.json"), join(files, "output")];
@@ -47,19 +50,19 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
   }
 
   describe.for(LANGUAGES)("%s", (language) => {
-    test("an exit with 0 during the first job completes no task", async () => {
+    test("exiting with 0 during the first job doesn't complete the task", async () => {
       expect(await start(language).failure({ do: "quit" })).toMatchObject({ code: "no-proof" });
     });
 
-    test("an exit with 0 during a job, and again during its repetition, completes no task", async () => {
+    test("exiting with 0 during a later job and again during its retry doesn't complete the task", async () => {
       const { result, failure } = start(language);
       await result();
       expect(await failure({ do: "quit" })).toMatchObject({ code: "no-proof" });
     });
 
-    test("a child's lack of memory is the machine's fault, and its words stay on the machine", async () => {
+    test("a child that runs out of memory is a machine failure, and its output stays on the machine", async () => {
       const { failure } = start(language);
-      // Rust's `ExitStatus` has no output.
+      // Rust's `ExitStatus` doesn't carry captured output.
       for (const how of language === "rust" ? ["inherited"] : ["inherited", "captured"]) {
         const error = await failure({ do: "child", script: NO_MEMORY, how });
         expect(error).toMatchObject({ fault: "machine", lacks: "memory" });
@@ -68,7 +71,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       }
     });
 
-    test("a child's end is judged as that of a plain command, but never fails the task at once", async () => {
+    test("a child's exit is classified like a plain command's, but is always retryable", async () => {
       const { failure } = start(language);
       for (const [script, judged] of [
         ["kill -KILL $$", { code: "killed-SIGKILL", fault: "machine", lacks: "memory" }],
@@ -80,7 +83,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
         expect(await failure({ do: "child", script }), script).toMatchObject(judged);
     });
 
-    test("the prover's own verdict counts, and the words of an earlier job do not", async () => {
+    test("the prover's own error takes precedence, and an earlier job's output is ignored", async () => {
       const { result, failure } = start(language);
       for (const script of [NO_MEMORY, "kill -KILL $$"]) {
         const error = await failure({ do: "child", script, how: "no-proof" });
@@ -90,12 +93,12 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       expect(await failure({ do: "child", script: "exit 1" })).toMatchObject({ fault: "task" });
     });
 
-    test("each job starts in the program's own directory, also after a change into a task's folder", async () => {
+    test("each job starts in the original working directory, even if the previous job changed it", async () => {
       const { result } = start(language);
       expect(await result()).toBe(await result());
     });
 
-    test("a message of megabytes fails the task with its beginning and end, and the program stays", async () => {
+    test("a huge error message is truncated in the middle, and the program keeps running", async () => {
       const { result, failure } = start(language);
       const first = await result();
       const error = await failure({ do: "long" });
@@ -109,11 +112,11 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       [{ program_vkey: "0x02", expect: { sha256: "0x03" } }, "0x02 sha256=0x03"],
       [{ expect: { prefix: "0x" } }, "none prefix=0x"],
       [{ expect: { suffix: "0x04" }, unknown: 1 }, "none none"],
-    ] as const)("the program's key and the task's condition are optional: %j", ([fields, result]) => {
+    ] as const)("`program_vkey` and `expect` are optional: %j", ([fields, result]) => {
       expect(ask(language, { do: "condition" }, fields)).toEqual({ answer: {}, result });
     });
 
-    test("a prover of another program answers with both keys, and spends no attempt", () => {
+    test("a prover for the wrong program reports both keys, without using up an attempt", () => {
       expect(ask(language, { do: "other-program" }, { program_vkey: "0x02" }).answer).toEqual({
         error: "this prover's program has the key 0x01, but the circuit's program_vkey is 0x02",
         exit: 75,
@@ -121,7 +124,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
       });
     });
 
-    test("a unit test can make a job", () => {
+    test("a unit test can construct a job", () => {
       const [directory, key] = [join(root, `${language} test`), join(root, "key")];
       writeFileSync(key, "a key, ");
       const [program, ...args] = commands[language];
@@ -130,7 +133,9 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     });
   });
 
-  test("the manual's wrappers prove with a child, and pass its words on", { timeout: BUILD_MS }, async () => {
+  test("the manual's wrappers prove with a child process, and forward its errors", {
+    timeout: BUILD_MS,
+  }, async () => {
     const page = readFileSync(inCheckout("docs/provers.md"), "utf8").split("## Wrap a binary")[1] ?? "";
     const [source, child] = [join(root, "wrapper"), join(root, "child")];
     for (const language of LANGUAGES) {
@@ -178,7 +183,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     expect(await result({ do: "shell" })).toBe(pid);
   });
 
-  test("python: the event loop runs while no job comes", async () => {
+  test("python: the event loop keeps running between jobs", async () => {
     const path = join(root, "touched");
     await start("python").result({ do: "later", path });
     await expect.poll(() => existsSync(path), { timeout: 20_000 }).toBe(true);
@@ -188,7 +193,7 @@ describe.skipIf(!hasToolchains)("the job helpers", () => {
     ["anyhow", "the task has no file named trace"],
     ["context", "reading the trace: the task has no file named trace"],
     ["box", "the task has no file named trace"],
-  ])("rust: a failure keeps its verdict on the way through another error (%s)", ([how, error]) => {
+  ])("rust: a failure keeps its classification when wrapped in another error (%s)", ([how, error]) => {
     expect(ask("rust", { do: "copy", how }, {}).answer).toEqual({ error, exit: 65 });
   });
 });

@@ -1,4 +1,7 @@
-/** Sends a file of 1 GB up and down with each client, and fails if one needs 150 MB more memory than when it is idle. It needs Linux. */
+/**
+ * Uploads and downloads a 1 GB file with each client, and fails if its memory use grows by 150 MB or more.
+ * Requires Linux.
+ */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

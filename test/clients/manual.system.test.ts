@@ -1,4 +1,7 @@
-/** The programs of docs/languages.md, of each client's README and of examples/gnark, installed as those pages say. */
+/**
+ * Runs the example programs from docs/languages.md, each client's README and examples/gnark, following their
+ * installation instructions.
+ */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,7 +16,7 @@ import { BUILD_MS, hasToolchains, inCheckout, shell, TOOL_ENV } from "./programs
 let root: string;
 let cluster: TestCluster;
 
-/** `build` turns the file `source` into the program `$1`. */
+/** The commands for each language. `build` compiles the file `source` into the program `$1`. */
 const LANGUAGES = {
   python: {
     prepare: "python3 -m venv venv",
@@ -22,7 +25,7 @@ const LANGUAGES = {
     run: "python3 program.py",
   },
   rust: {
-    // The versions of the lock file are compiled already.
+    // Reuse the client's lock file, because those dependency versions are already compiled.
     prepare: "cargo init --quiet --vcs none --name program && cp ../repository/clients/rust/Cargo.lock .",
     source: "src/main.rs",
     build:
@@ -131,7 +134,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
       if (language === "python") return;
       await build("program", others.at(-1));
       const tag = "shop";
-      // The service has submitted this task before its restart.
+      // Simulate a task that the service submitted before a restart.
       await cluster.client.tasks.submit(circuit, { input: { block: 5 }, name: "5", tags: [tag] });
       const orders = "printf '%s\\n' '7 seven' 'no order' '0 first' '8 eight'";
       expect(await run(folder, `${orders} | ${steps.run}`)).toContain("order 0 is failed");
@@ -142,7 +145,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
     },
   );
 
-  test("a Go program can import a clone", async () => {
+  test("a Go program can import the client from a local clone", async () => {
     const folder = join(root, "go-clone");
     mkdirSync(folder);
     const [program = ""] = blocksOf(textOf("languages"), "go");
@@ -152,7 +155,7 @@ describe.skipIf(!hasToolchains)("the manual's programs in other languages", { ti
     expect(await run(folder, `go mod init program\n${edit}\ngo run -trimpath .`)).toMatch(/^\[\d+ \d+\]/);
   });
 
-  test("the cluster verifies a proof of examples/gnark, and a wrong input fails at once", async () => {
+  test("the cluster verifies a proof from examples/gnark, and an invalid input fails without retries", async () => {
     const folder = join(root, "repository/examples/gnark");
     const [build = "", register = "", trial = "", proving = ""] = blocksOf(
       readFileSync(join(folder, "README.md"), "utf8"),

@@ -9,7 +9,7 @@ import { pythonPath } from "./python-path.ts";
 
 export const inCheckout = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
-/** Later runs find the compiled dependencies there. */
+/** A stable target directory lets later runs reuse the compiled dependencies. */
 const CARGO_TARGET_DIR = process.env.CARGO_TARGET_DIR ?? join(tmpdir(), `troika-cargo-${process.getuid?.()}`);
 
 export const TOOL_ENV = {
@@ -19,7 +19,7 @@ export const TOOL_ENV = {
   PYTHONDONTWRITEBYTECODE: "1",
 };
 
-/** The first build compiles all dependencies. */
+/** The timeout is long because the first build compiles all dependencies. */
 export const BUILD_MS = 900_000;
 
 export const hasToolchains = ["python3 --version", "go version", "cargo --version"].every(
@@ -31,7 +31,7 @@ export async function shell(cwd: string, script: string, variables: object = {})
   return (await promisify(execFile)("bash", ["-euo", "pipefail", "-c", script], { cwd, env })).stdout;
 }
 
-/** `asyncio` is the second client for Python. */
+/** The clients under test. `asyncio` is Python's async client. */
 export const LANGUAGES = ["javascript", "python", "asyncio", "go", "rust"] as const;
 export type Language = (typeof LANGUAGES)[number];
 export type Commands = Record<Language, readonly string[]>;
@@ -44,7 +44,7 @@ export const OTHERS = ALL.filter((language) => language !== "javascript");
 /** The languages that have a `job` helper, and had a client in release 0.5.0. */
 export const HELPERS = OTHERS.filter((language) => language !== "asyncio");
 
-/** Builds a program of the package `main` beside a copy of troika.go, as a user who copies that file would. */
+/** Builds a `main` package against a copy of troika.go, as a user who vendors that file would. */
 async function buildGo(folder: string, main: string, seam?: string): Promise<readonly string[]> {
   const module = join(folder, "go");
   if (ALL.includes("go")) {
@@ -53,7 +53,7 @@ async function buildGo(folder: string, main: string, seam?: string): Promise<rea
     cpSync(inCheckout("clients/go/troika.go"), join(module, "troika/troika.go"));
     if (seam !== undefined && existsSync(seam)) cpSync(seam, join(module, "troika/seam.go"));
     cpSync(main, join(module, "driver.go"));
-    // With -trimpath, Go's cache serves builds in any folder.
+    // With -trimpath, builds in different directories share Go's cache.
     await shell(module, "go build -trimpath -o driver .");
   }
   return [join(module, "driver")];
@@ -75,7 +75,10 @@ export async function buildDrivers(folder: string): Promise<Commands> {
   };
 }
 
-/** Builds the drivers of release 0.5.0, unchanged, with today's clients. The Rust driver is a crate of its own. */
+/**
+ * Builds the unmodified drivers from release 0.5.0 against the current clients. The Rust driver is built as a
+ * separate crate.
+ */
 export async function buildReleasedDrivers(folder: string): Promise<Commands> {
   const source = (name: string) => inCheckout(`test/clients/released/${name}`);
   if (ALL.includes("rust")) {
@@ -87,7 +90,7 @@ export async function buildReleasedDrivers(folder: string): Promise<Commands> {
       'tokio = { version = "1", features = ["rt-multi-thread", "macros"] }',
     ];
     writeFileSync(join(folder, "Cargo.toml"), manifest.join("\n"));
-    // With the client's lock file, the compiled dependencies are used again.
+    // Copy the client's lock file, so that the compiled dependencies are reused.
     cpSync(inCheckout("clients/rust/Cargo.lock"), join(folder, "Cargo.lock"));
     await shell(folder, "cargo build --quiet");
   }

@@ -11,12 +11,12 @@ const LIBRARY = "httpx2==2.14.0";
 
 const run = (program: string, ...args: string[]) => execFileSync(program, args, { encoding: "utf8" }).trim();
 
-/** Returns a value for `PYTHONPATH`, with the client, its library and `more` libraries. */
+/** Returns a `PYTHONPATH` that includes the client, its HTTP library, and the libraries in `more`. */
 export function pythonPath(...more: readonly string[]): string {
   return [CLIENT, ...[LIBRARY, ...more].map(folderOf)].join(delimiter);
 }
 
-/** The first call on a machine installs the library, and later calls find it. */
+/** Returns the directory that contains a library, installing it on first use. */
 function folderOf(library: string): string {
   const version = run("python3", "-c", "import sys; print(sys.implementation.cache_tag)");
   const libraries = join(tmpdir(), `troika-python-${process.getuid?.()}-${version}-${library}`);

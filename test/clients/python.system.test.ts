@@ -1,4 +1,4 @@
-/** What only programs in Python do. */
+/** Tests behavior that is specific to the Python client. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,9 @@ import { pythonPath } from "./python-path.ts";
 let folder: string;
 let cluster: TestCluster;
 
-/** Returns all that the program prints. That includes warnings, such as those about connections that were left open. */
+/**
+ * Runs Python code and returns all its output, including warnings such as those about unclosed connections.
+ */
 function python(code: string): Promise<string> {
   writeFileSync(join(folder, "program.py"), `import troika\nclient = troika.Client.from_env()\n${code}`);
   return shell(
@@ -24,10 +26,10 @@ function python(code: string): Promise<string> {
   );
 }
 
-/** With `-S`, Python finds no installed package. */
+/** Runs Python with `-S`, which hides all installed packages. */
 const WITHOUT_LIBRARY = ["env", `PYTHONPATH=${inCheckout("clients/python")}`, "python3", "-B", "-S"];
 
-/** Starts a server that answers nothing. `until(n)` returns when it has n connections. */
+/** Python code for a server that never responds. `until(n)` waits until it has n connections. */
 const SILENT_HOST = `
 import asyncio, gc, uuid
 connections = 0
@@ -61,7 +63,7 @@ async def prove(job):
 troika.serve(prove)
 `;
 
-describe.skipIf(!hasToolchains)("the client for Python", { timeout: 120_000 }, () => {
+describe.skipIf(!hasToolchains)("the Python client", { timeout: 120_000 }, () => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "troika-python-"));
     const run = [...WITHOUT_LIBRARY, "{folder}/prover.py"];
@@ -98,7 +100,7 @@ client.submit("echo", after=[first], files={"rest": b"!"}).wait(60).save("result
     expect(saved()).toBe("{}{'x': [1, 18446744073709551615]}!");
   });
 
-  test("a file of the wrong type is named", async () => {
+  test("a file of the wrong type raises a TypeError that identifies it", async () => {
     await expect(python(`client.submit("echo", files={"data": open("program.py", "rb")})`)).rejects.toThrow(
       "TypeError: the file data must be a path, bytes or a reference, not BufferedReader",
     );
@@ -134,8 +136,10 @@ atexit.register(lambda: print(client.upload(b"at exit")["bytes"]))`);
     expect(printed).toContain("b'late'\n7\n");
   });
 
-  test.for(["fork", "spawn"])("tasks and errors leave a process pool that uses %s", async (method) => {
-    const printed = await python(`
+  test.for(["fork", "spawn"])(
+    "tasks and errors can be returned from a process pool that uses %s",
+    async (method) => {
+      const printed = await python(`
 import multiprocessing
 from concurrent.futures import ProcessPoolExecutor
 
@@ -147,10 +151,11 @@ if __name__ == "__main__":
         task, refusal = pool.submit(submit).exception().results
         result = pool.submit(task.wait, 60).result()
     print(refusal.code, result.read().decode())`);
-    expect(printed).toBe(`invalid-request {'pool': '${method}'}\n`);
-  });
+      expect(printed).toBe(`invalid-request {'pool': '${method}'}\n`);
+    },
+  );
 
-  test("tokens aren't pickled, and another program is told so", async () => {
+  test("tokens aren't pickled, and using a pickled task in another program explains that", async () => {
     const printed = await python(`
 import os, pathlib, pickle
 own = troika.Client(os.environ["TROIKA_URL"], "SECRET")
@@ -188,7 +193,7 @@ with multiprocessing.get_context("fork").Pool(3) as pool:
     expect(await python(program("AsyncClient"))).toMatch(/^\['\d+', '\d+'\]\n$/);
   });
 
-  test("a UUID is a task's id", async () => {
+  test("a UUID object is accepted as a task ID", async () => {
     const printed = await python(`
 import uuid
 id = uuid.UUID(client.submit("echo", {"uuid": 1}).id)
@@ -201,7 +206,7 @@ print(client.task(id).wait(60).read(), child.wait(60).read(), [each.status for e
     await expect(python(`next(client.list(${filter}))`)).rejects.toThrow(/TypeError: .*filter/);
   });
 
-  test("an endless wait takes tasks from another thread, continues in a new loop, and can be closed", async () => {
+  test("an endless wait accepts tasks from another thread, resumes in a new loop, and can be closed", async () => {
     const printed = await python(`
 import threading
 idle = client.submit("idle", {"endless": 1})
@@ -242,7 +247,7 @@ asyncio.run(main())`;
     expect((await python(code)).trim()).toBe("not-found\nclosed");
   });
 
-  test("the client for asyncio says why it cannot connect", async () => {
+  test("the async client reports why it can't connect", async () => {
     const code = `
 import asyncio, resource
 async def main():
@@ -259,7 +264,7 @@ asyncio.run(main())`;
     expect(await python(code)).toContain("Too many open files");
   });
 
-  test("short waits end on a silent host, and then pass it", async () => {
+  test("short waits time out on an unresponsive host, and then skip it", async () => {
     const printed = await python(`
 import os, socket, time
 id = client.submit("echo", {"silent": 1}).wait(60).task["task_id"]
@@ -280,7 +285,7 @@ with socket.create_server(("127.0.0.1", 0)) as silent:
 
   // With https, the connections are still in their handshake.
   test.for(["http", "https"])(
-    "cancelled waits over %s leave no connection and no asyncio task",
+    "canceled waits over %s don't leak connections or asyncio tasks",
     async (scheme) => {
       const printed = await python(`${SILENT_HOST}
 async def main():

@@ -1,4 +1,4 @@
-/** Three addresses of one cluster, behind TLS with a private authority. They record the requests, and make the faults. */
+/** Three TLS proxies in front of one cluster, with a private CA. They record requests and inject faults. */
 import { once } from "node:events";
 import { type IncomingHttpHeaders, type IncomingMessage, request, type ServerResponse } from "node:http";
 import { createServer } from "node:https";
@@ -10,12 +10,15 @@ import { freePort } from "../support/ports.ts";
 
 export interface Seen {
   readonly relay: number;
-  /** As `POST /api/v1/files`. The cluster gets the path that a fault leaves here. */
+  /**
+   * The method and path, such as `POST /api/v1/files`. A fault can modify it to change the path that is
+   * forwarded.
+   */
   line: string;
   readonly headers: IncomingHttpHeaders;
   readonly at: number;
   body?: Buffer;
-  /** The status with which the cluster has answered. */
+  /** The status of the cluster's response. */
   status?: number;
 }
 
@@ -30,19 +33,22 @@ export type Fault =
   | "cut-request"
   | "cut-answer"
   | "lose-answer"
-  /** The relay sends half of the answer's body, and then nothing. */
+  /** The relay sends half of the response body, and then stalls. */
   | "stall-answer"
-  /** The relay sends the answer's body in 40 pieces, 200 ms apart. */
+  /** The relay sends the response body in 40 chunks, 200 ms apart. */
   | "trickle-answer"
-  /** The relay answers by itself. */
+  /** The relay sends this response without contacting the cluster. */
   | Reply
-  /** The relay changes the cluster's answer. */
+  /** The relay transforms the cluster's response. */
   | ((reply: Reply & { readonly body: Buffer }) => Reply);
 
-/** `readBody` fills `seen.body`, for a fault that depends on it. */
+/**
+ * Chooses the fault for a request, if any. Call `readBody` to populate `seen.body` if the choice depends on
+ * it.
+ */
 type Faults = (seen: Seen, readBody: () => Promise<Buffer>) => Fault | undefined | Promise<Fault | undefined>;
 
-/** Makes these faults in turn, with the requests that match. */
+/** Injects the given faults in order, one for each request that matches `pattern`. */
 export function inTurn(pattern: RegExp, ...faults: Fault[]): (seen: Seen) => Fault | undefined {
   return ({ line }) => (pattern.test(line) ? faults.shift() : undefined);
 }
@@ -71,7 +77,7 @@ export async function startRelays(cluster_url: string, { key, certificate }: Ide
     await readBody();
     const send = ({ status, headers, body }: Reply) => to.writeHead(status, headers).end(body);
     if (typeof fault === "object") return send(fault);
-    // The runtime compresses large answers, which a fault could not read.
+    // Disable the runtime's compression of large responses, so that faults can read the body.
     const options = { method, headers: { ...headers, "accept-encoding": "identity" }, agent: false };
     const onward = request(`${cluster_url}${one.line.split(" ")[1]}`, options);
     to.once("close", () => onward.destroy());
@@ -95,7 +101,8 @@ export async function startRelays(cluster_url: string, { key, certificate }: Ide
       (from, to) => void pass(relay, from, to).catch(() => to.destroy()),
     ),
   );
-  // The kernel could give the port of a closed relay to a concurrent test's relay, which would then answer in its place.
+  // Avoid port 0: the kernel could reassign a closed relay's port to a concurrent test's relay, which would
+  // then respond in its place.
   for (const server of servers) await once(server.listen(await freePort(), "127.0.0.1"), "listening");
   const close = (relay: number) => servers[relay]?.close().closeAllConnections();
   return {

@@ -1,4 +1,7 @@
-/** What a service needs of the four clients: many waits, lists, names, deletion, and files that stay in memory. */
+/**
+ * Tests the client features that a long-running service needs: waiting for many tasks, listing, names,
+ * deletion and in-memory files.
+ */
 import { randomBytes, randomUUID } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { eventually } from "../cluster/harness.ts";
@@ -29,7 +32,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
   describe("a wait for many tasks", () => {
     test.concurrent.for(ALL)(
-      "%s: yields each as it ends, takes new ids, and outlasts an outage",
+      "%s: yields tasks as they finish, accepts new IDs, and survives an outage",
       async (language, context) => {
         const { relays, run } = await connect(language, context, {}, 0);
         const [last, first, added] = [await idleTask(), await idleTask(), await idleTask()];
@@ -38,7 +41,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
         const ended = run<Ended>({ do: "wait_many", ids: [last, first.toUpperCase(), last], later: [added] });
         await eventually("the outage is over", async () => relays.saw(WAIT).length > 7);
         await cluster.client.tasks.cancel(first);
-        // The client must ask about the added task while the last one is still open.
+        // The client must poll the added task while `last` is still unfinished.
         await eventually("the added task was reported", async () =>
           relays.saw(WAIT).some(({ body, status }) => status === 200 && String(body).includes(added)),
         );
@@ -51,7 +54,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(ALL, "reports missing tasks, and asks about thousands in few requests", async ({ relays, run }) => {
       const ids = Array.from({ length: 6_000 }, () => randomUUID());
-      // The cluster names only 500 missing tasks at a time, so the relay adds the others.
+      // The cluster reports only 500 missing tasks at a time, so the relay adds the rest.
       relays.fail((seen) => (reply) => {
         const { task_ids } = JSON.parse(String(seen.body));
         const body = JSON.stringify({ ...JSON.parse(String(reply.body)), not_found: task_ids, more: false });
@@ -124,7 +127,8 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       relays.fail(inTurn(/^DELETE/, "lose-answer"));
       await run({ do: "delete", id });
       await expect(cluster.client.tasks.get(id)).rejects.toMatchObject({ code: "task-not-found" });
-      // A 503 promises that nothing has happened, so it is no reason to take a missing task for a deleted one.
+      // A 503 guarantees that the request had no effect, so the client must not assume that its first attempt
+      // deleted the task.
       relays.fail(inTurn(/^DELETE/, problem(503, "no-leader")));
       expect((await ask({ do: "delete", id })).error?.code).toBe("task-not-found");
     });
@@ -145,7 +149,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     );
 
     test.concurrent.for(ALL)(
-      "%s: that has ended is found by a wait of no time, and by one of ten years",
+      "%s: that has finished is found by a wait with a timeout of zero or of ten years",
       async (language, context) => {
         const [{ ask }, id] = [await connect(language, context), await idleTask()];
         await cluster.client.tasks.cancel(id);

@@ -1,4 +1,7 @@
-/** What the files of the clients' suite share. The suite judges by the cluster's state, and by the requests that relays saw. */
+/**
+ * Shared setup for the client conformance tests, which assert on the cluster's state and on the requests that
+ * the relays recorded.
+ */
 import { createHash, randomUUID } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -37,7 +40,7 @@ export function written(content: string | Uint8Array, name = "data"): string {
   return path;
 }
 
-/** A retryable problem, as the cluster sends it. */
+/** Builds a retryable error response in the cluster's format. */
 export function problem(status: number, code: string, headers = {}): Reply {
   const type = `urn:troika:problem:${code}`;
   const body = JSON.stringify({ type, status, code, detail: "not now", retryable: true });
@@ -48,7 +51,7 @@ export async function storedFileWith(content: Uint8Array) {
   return (await cluster.client.files.list()).items.find((file) => file.sha256 === sha256(content));
 }
 
-/** Submits a task that no worker proves, without a driver. */
+/** Submits a task that no worker will prove, bypassing the drivers. */
 export async function idleTask(options: object = {}): Promise<string> {
   return (await cluster.client.tasks.submit("idle", { input: { nonce: randomUUID() }, ...options })).task_id;
 }

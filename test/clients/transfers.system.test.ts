@@ -1,4 +1,4 @@
-/** Transfers of the four clients that stall, and the places where they can save a result. */
+/** Tests how the four clients handle stalled transfers and different download destinations. */
 
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -32,7 +32,7 @@ import {
 } from "./suite.ts";
 
 const STALL_MS = 1_500;
-/** Shorter than a trickled answer, but longer than a busy machine pauses the relay. */
+/** Shorter than a trickled response takes in total, but long enough to tolerate pauses on a busy machine. */
 const PATIENT_STALL_MS = 6_000;
 
 describe.skipIf(!hasToolchains)("the clients", () => {

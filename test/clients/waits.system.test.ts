@@ -1,4 +1,7 @@
-/** How the waits of the four clients behave with a restarting proxy, late answers, wrong ids and silent hosts. */
+/**
+ * Tests how the four clients' waits handle a restarting proxy, late responses, invalid IDs and unresponsive
+ * hosts.
+ */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -30,9 +33,10 @@ async function cancelledTask(): Promise<string> {
 describe.skipIf(!hasToolchains)("a wait", () => {
   useCluster({ pool: true });
 
-  test.concurrent.for(ALL)("%s: outlasts a proxy that answers 404", async (language, context) => {
+  test.concurrent.for(ALL)("%s: survives temporary 404s from a proxy", async (language, context) => {
     const [{ relays, ask, run }, id] = [await connect(language, context, {}, 0), await cancelledTask()];
-    // Traefik has no route while the container behind it restarts. Each wait meets this three times at each address.
+    // Traefik has no route while the container behind it restarts. Each wait gets this 404 three times from
+    // each address.
     relays.fail(({ line }) =>
       relays.saw(WAIT.test(line) ? WAIT : WAIT_MANY).length <= 9
         ? { status: 404, body: "404 page not found\n" }
@@ -141,7 +145,7 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     const look = (ids: string[]) => run<Ended>({ do: "wait_many", ids, later: [], timeout_ms: 0 });
     expect(await look([open, id])).toEqual([{ id, status: "cancelled" }, "timeout"]);
     expect(relays.saw(WAIT_MANY)).toHaveLength(1);
-    // These need three answers.
+    // This many IDs take three responses.
     expect(await look([...unknownIds(1_200), id])).toHaveLength(1_201);
     relays.fail((seen) => {
       if (WAIT_MANY.test(seen.line)) seen.line = "POST /api/v1/a-route-that-older-releases-lack";

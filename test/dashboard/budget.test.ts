@@ -1,4 +1,4 @@
-/** What a browser loads for the dashboard, compressed. */
+/** Enforces a budget for the dashboard's compressed download size. */
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { dashboardFiles } from "../../src/dashboard/build.ts";
@@ -6,7 +6,7 @@ import { dashboardFiles } from "../../src/dashboard/build.ts";
 const KIB = 1_024;
 const files = await dashboardFiles();
 
-/** A file, and those that it imports before it runs. */
+/** Returns a file and its transitive static imports. */
 function withImports(name: string): readonly string[] {
   const text = files[name];
   if (text === undefined) throw new Error(`the dashboard has no file ${name}`);

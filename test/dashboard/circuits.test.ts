@@ -12,7 +12,7 @@ const circuit = {
 } as const;
 const rowWith = (more: Partial<Overview>) => circuitRows([circuit], overviewOf(more))[0];
 
-test("a circuit that a complete overview lacks has no work, and is no longer paused", () => {
+test("a circuit that is absent from a complete overview is shown as idle and not paused", () => {
   expect(rowWith({ circuits: {} })).toMatchObject({ kind: "PLONK", paused: false, load: { waiting: 0 } });
 });
 

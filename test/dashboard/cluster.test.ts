@@ -27,7 +27,7 @@ test("the steps of a drill are in the order in which they were observed", () => 
   expect(drillSteps(begun)).toHaveLength(1);
 });
 
-test("the proofs that were being made are counted only when the new leader has accepted them", () => {
+test("a drill counts in-progress proofs only once the new leader has accepted them", () => {
   expect(provingSentence(begun)).toBeUndefined();
   const proving = new Set(["a", "b"]);
   const after = (...accepted: readonly string[]) =>
@@ -37,13 +37,13 @@ test("the proofs that were being made are counted only when the new leader has a
   expect(after("a", "b", "other")).toBe("2 proofs were in progress. The new leader has accepted both.");
 });
 
-test("lag is what the leader has and the replica has not", () => {
+test("lag is the number of entries by which a replica trails the leader", () => {
   const slow = replica(3, { last: 90 });
   expect(lagOf(slow, overviewOf())).toBe(10);
   expect(lagOf(slow, overviewOf({ replicas: [absent(1, "replica-stopped"), slow] }))).toBeUndefined();
 });
 
-test("the parts of a log fill the scale that all replicas share", () => {
+test("all replicas' logs are drawn on the same scale", () => {
   const whole = replica(1, { first: 1, checkpoint: 50, commit: 90, last: 100 });
   const compacted = replica(2, { first: 61, checkpoint: 80, commit: 80, last: 80 });
   const all = [whole, compacted, absent(3, "replica-stopped")];
@@ -56,7 +56,7 @@ test("an empty log has no parts", () => {
   expect(logParts(empty, [empty])).toEqual({ before: 0, checkpoint: 0, committed: 0, uncommitted: 0 });
 });
 
-test("the state of a replica, and the faults that are active on it", () => {
+test("describes a replica's state and its injected faults", () => {
   const all = overviewOf();
   expect(replicaState(absent(1, "replica-stopped"), all)).toBe("stopped");
   expect(replicaState(absent(1, "replica-unreachable"), all)).toBe("unreachable");
@@ -71,7 +71,7 @@ test("the state of a replica, and the faults that are active on it", () => {
   );
 });
 
-test("an idle replica leads only as long as a majority answers", () => {
+test("an idle replica is shown as the leader only while a quorum responds", () => {
   const idle = replica(1, { role: "leader", asleep: true });
   const followers = [2, 3].map((number) => replica(number, { asleep: true }));
   const all = overviewOf({ asleep: true, replicas: [idle, ...followers] });
@@ -81,19 +81,19 @@ test("an idle replica leads only as long as a majority answers", () => {
   expect([leaderOf(alone), replicaState(idle, alone)]).toEqual([undefined, "answers"]);
   const { leader: _, ...restarted } = all;
   expect(replicaState(idle, restarted)).toBe("idle");
-  // The view of one replica does not tell how many others answer.
+  // A single replica's view doesn't show how many others are responding.
   const own = overviewOf({ replicas: [idle] });
   expect([leaderOf(own), replicaState(idle, own)]).toEqual(["coordinator-1", "leader"]);
 });
 
-test("a curl command quotes for the shell and never has the token", () => {
+test("a curl command is shell-quoted and never includes the token", () => {
   expect(curl({ url: "http://x/readyz", token: false })).toBe("curl 'http://x/readyz'");
   expect(curl({ method: "POST", url: "http://x/a", body: { name: "it's" }, token: true })).toBe(
     `curl -X POST 'http://x/a' -H "Authorization: Bearer $TROIKA_TOKEN" -H 'Content-Type: application/json' -d '{"name":"it'\\''s"}'`,
   );
 });
 
-test("the commands for members name the next replica, and on hosts ask for its address", () => {
+test("membership commands use the next replica name, and ask for an address if the cluster is self-hosted", () => {
   expect(memberCommands("https://x", [replica(1), replica(4)])).toEqual({
     add: "troika cluster add coordinator-5 --url 'https://x'",
     promote: "troika cluster promote coordinator-5 --url 'https://x'",

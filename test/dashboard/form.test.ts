@@ -1,4 +1,5 @@
-// The form of a circuit is made of its JSON Schema alone. So every built-in circuit must be complete without a JSON field.
+// A circuit's form is generated entirely from its JSON Schema. No built-in circuit should need the fallback
+// to a raw JSON field.
 
 import { describe, expect, test } from "vitest";
 import * as z from "zod";
@@ -18,7 +19,7 @@ import { ExactNumber } from "../../src/proofs/exact-numbers.ts";
 import { circuits } from "../../src/proofs/index.ts";
 import { sampleOf } from "../proofs/samples.ts";
 
-/** As the API shows it. */
+/** Converts a Zod type to the JSON Schema that the API returns. */
 function schemaOf(type: z.ZodType): Json {
   return JSON.parse(JSON.stringify(z.toJSONSchema(type, { io: "input", unrepresentable: "any" })));
 }
@@ -34,7 +35,7 @@ function kindsOf(field: Field): readonly string[] {
   }
 }
 
-/** What is sent if the user enters `value`. */
+/** Returns what the form would submit if the user entered `value`. */
 function sent(schema: Json, value?: Json): Json | undefined {
   return read(draftOf(fieldOf(schema), value)).value;
 }
@@ -48,7 +49,7 @@ function inputDraft(schema: Json, text: string): Draft {
 describe.each([...circuits.values()])("$name", ({ name, input }) => {
   const schema = schemaOf(input);
 
-  test("has a field for everything", () => {
+  test("needs no raw JSON field", () => {
     expect(kindsOf(fieldOf(schema))).not.toContain("json");
   });
 
@@ -63,7 +64,7 @@ describe.each([...circuits.values()])("$name", ({ name, input }) => {
     expect(sent(schema, JSON.parse(JSON.stringify(example)))).toEqual(example);
   });
 
-  test("sends nothing but defaults if nothing is entered, and the circuit refuses that", () => {
+  test("sends only defaults for an empty form, which the circuit rejects", () => {
     const empty = sent(schema);
     expect(isObject(empty)).toBe(true);
     expect(input.safeParse(empty).success).toBe(false);
@@ -105,7 +106,7 @@ describe("inputs", () => {
     [{ anyOf: [{ type: "string" }, { type: "null" }] }, "null", null],
     [{}, '{"a":[1,"12345678901234567890"]}', { a: [1, "12345678901234567890"] }],
     [{}, "[12345678901234567890]", [new ExactNumber("12345678901234567890")]],
-  ])("%j takes %s", (schema, text, value) => {
+  ])("%j accepts %s", (schema, text, value) => {
     expect(read(inputDraft(schema, text))).toEqual({ value, errors: [] });
   });
 
@@ -115,13 +116,13 @@ describe("inputs", () => {
     [{ type: "integer", format: "milliseconds" }, "soon"],
     [{ type: "string", format: "date-time" }, "soon"],
     [{}, "{"],
-  ])("%j does not take %s, because it would send something else", (schema, text) => {
+  ])("%j rejects %s instead of sending a different value", (schema, text) => {
     const { value, errors } = read(inputDraft(schema, text));
     expect(value).toBeUndefined();
     expect(errors).toHaveLength(1);
   });
 
-  test("an empty text is sent only where it is required and allowed", () => {
+  test("an empty string is sent only if the field is required and allows it", () => {
     const schema = (required: readonly string[], text: Json): Json => ({
       type: "object",
       properties: { text },
@@ -153,7 +154,7 @@ test("a random number is offered where the schema asks for one", () => {
   expect(fieldOf({ type: "string", pattern })).toMatchObject({ isRandom: false });
 });
 
-test("secret values are replaced by … in everything that is part of a secret", () => {
+test("all values nested in a secret field are masked", () => {
   const list = { type: "array", items: { type: "string" } };
   const schema = { type: "object", properties: { key: { ...list, writeOnly: true }, name: list } };
   const draft = draftOf(fieldOf(schema), { key: ["1", "2"], name: ["3"] });
@@ -198,12 +199,12 @@ describe("a registered circuit", () => {
     ],
   };
 
-  test("takes booleans and buses", () => {
+  test("accepts booleans and buses", () => {
     const draft = objectDraft(bodyFieldOf(circuit), { input: { n: "true", p: '{"x": -1}' } });
     expect(read(draft).value).toEqual({ input: { n: true, p: { x: "-1" } } });
   });
 
-  test("has its public inputs by name, and values that the prover determines can be expected", () => {
+  test("accepts inputs by name, and expected values for outputs", () => {
     const body = { input: { n: "391", a: "17", b: '["1", 2]' }, expect: { sum: "40" } };
     expect(read(objectDraft(bodyFieldOf(circuit), body)).value).toEqual({
       input: { n: "391", a: "17", b: ["1", "2"] },
@@ -211,7 +212,7 @@ describe("a registered circuit", () => {
     });
   });
 
-  test("refuses a name that appears twice, because only one value could be sent", () => {
+  test("rejects a duplicate name, because only one value could be sent", () => {
     const draft = objectDraft(bodyFieldOf(circuit), { input: { n: "391", a: "17" } });
     const renamedEntries = draft.entries.map((entry) =>
       entry.name === "input" && entry.draft.kind === "object"

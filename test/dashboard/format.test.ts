@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { runningTime } from "../../src/dashboard/model/format.ts";
 
-test("a task that is being proved shows for how long, also if the clock of the browser is slow", () => {
+test("a running task shows its elapsed time, even if the browser's clock is behind", () => {
   const after = (ms: number) => runningTime(1_000_000, 1_000_000 + ms);
   expect([-2_000, 4_999, 9_400, 200_000].map(after)).toEqual([
     "just started",

@@ -36,7 +36,7 @@ const history: History = {
   request_id: "r",
 };
 
-test("longer steps keep every task, and begin at round times", () => {
+test("downsampling preserves the totals, and aligns steps to round times", () => {
   const { times, circuits } = inSteps(history, 300);
   expect(times).toEqual([300, 600]);
   expect(circuits.map(({ completed }) => completed)).toEqual([
@@ -47,14 +47,14 @@ test("longer steps keep every task, and begin at round times", () => {
   expect(circuits[0]?.failed).toEqual([]);
 });
 
-test("circuits are added up, also if some of their columns are empty", () => {
+test("circuits are summed, even if some of their columns are empty", () => {
   const { completed, failed, waiting } = together(history.circuits, bounds);
   expect(completed).toEqual([1, 2, 8, 4]);
   expect(failed).toEqual([0, 1, 0, 1]);
   expect(waiting).toEqual([[1, 2, 0, 0], [], [0, 0, 0, 4]]);
 });
 
-test("a quantile is the bound that the tasks have kept", () => {
+test("a quantile is the upper bound of its histogram bucket", () => {
   expect(quantile([4, 0, 0], bounds, 0.5)).toBe(100);
   expect(quantile([1, 1, 0], bounds, 0.5)).toBe(100);
   expect(quantile([1, 1, 0], bounds, 0.95)).toBe(1_000);
@@ -62,12 +62,12 @@ test("a quantile is the bound that the tasks have kept", () => {
   expect(quantile([0, 0, 0], bounds, 0.5)).toBeUndefined();
 });
 
-test("a time above the last bound is called so, and no other time is invented", () => {
+test("a duration beyond the last bucket is shown as over that bound", () => {
   const words = (counts: readonly number[]) => boundWords(quantile(counts, bounds, 0.5) ?? 0, bounds);
   expect([words([3, 1, 0]), words([0, 4, 1]), words([0, 1, 4])]).toEqual(["100 ms", "1 s", "over 1 s"]);
 });
 
-test("quantiles of each step, and over all steps", () => {
+test("computes quantiles per step and overall", () => {
   const { waiting = [] } = history.circuits[0] ?? {};
   expect(quantiles(waiting, bounds, 0.5)).toEqual([100, 100, null, Number.POSITIVE_INFINITY]);
   expect(overall(waiting, bounds, 0.25)).toBe(100);
@@ -114,7 +114,7 @@ test("failed tasks are grouped by reason, prover and circuit", () => {
   ]);
 });
 
-test("no worker is said to report a failure that the cluster has decided, and causes come first", () => {
+test("failures decided by the cluster aren't attributed to a worker, and root causes come first", () => {
   const lost = "given up after 10 workers were lost with it; the last one: gpu";
   const errors = ["parent-failed: task a ended as failed", "parent-failed: task b ended as expired", lost];
   expect(failureGroups(errors.map((error) => ({ error, circuit: "c" }))).map(detailOf)).toEqual([

@@ -25,7 +25,7 @@ test("an election that was observed is not shown again once it is in the log", (
   expect(notRecorded(observed, [recorded])).toEqual(observed.slice(0, 1));
 });
 
-test("an event that the page does not know is shown as it is, and long ones are cut", () => {
+test("an unknown event is shown as raw JSON, and long events are truncated", () => {
   expect(logLine({ System: { "new.event": { a: 1 } } }).words).toEqual(["new.event ", '{"a":1}']);
   const [, text = ""] = logLine({ Critical: { Note: { text: "x".repeat(500) } } }).words;
   expect(text).toHaveLength(121);
@@ -39,7 +39,7 @@ test("events are grouped by what they are about", () => {
   ).toEqual(["task", "worker", "operation", "replica", "replica"]);
 });
 
-test("the position before an event", () => {
+test("computes the stream position just before an event", () => {
   expect(["12.3", "12.0", "12"].map(positionBefore)).toEqual(["12.2", "11.999999999", "11"]);
 });
 

@@ -1,4 +1,4 @@
-/** Answers of `GET /api/v1/overview` for the tests of the dashboard. */
+/** Builds `GET /api/v1/overview` responses for the dashboard tests. */
 import type { Overview, ReplicaOverview } from "../../src/api/overview.ts";
 import type { AnsweringReplica } from "../../src/dashboard/model/replica.ts";
 
@@ -26,7 +26,7 @@ export function absent(number: number, problem: string, detail = "a sentence"): 
   return { node_id: `coordinator-${number}`, problem, detail };
 }
 
-/** Three replicas that are well, and no work. */
+/** Returns an overview of three healthy replicas with no tasks. */
 export function overviewOf(more: Partial<Overview> = {}): Overview {
   return {
     now: "2026-12-17T12:00:00.000Z",

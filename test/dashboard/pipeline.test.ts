@@ -9,7 +9,7 @@ const step = (task_id: string, parents: string[] = [], status: PipelineStep["sta
   after: Object.fromEntries(parents.map((id) => [id, id])),
 });
 
-test("children stand below their parents, and an edge that skips a level gets a lane", () => {
+test("children are placed below their parents, and an edge that skips a level gets its own lane", () => {
   const steps = [step("a"), step("b"), step("of-b", ["b"]), step("of-a", ["a"]), step("last", ["of-a", "b"])];
   const [, middle, bottom] = layoutOf(steps, 4, []);
   expect(middle?.cells.map(({ key, steps }) => [key, steps.length])).toEqual([
@@ -20,7 +20,7 @@ test("children stand below their parents, and an edge that skips a level gets a 
   expect(bottom?.cells[0]?.from).toEqual([middle?.cells[0]?.x, middle?.cells[2]?.x]);
 });
 
-test("a long chain keeps its ends, the marked task and the first open one, and folds the levels between", () => {
+test("a long chain collapses except for its ends, the marked task and the first unfinished one", () => {
   const steps = Array.from({ length: 1_000 }, (_, nth) =>
     step(`t${nth}`, [`t${nth - 1}`], nth < 300 ? "completed" : "blocked"),
   );

@@ -13,7 +13,7 @@ test("a scale ends at a round number that is not below the highest value", () =>
   expect([0, 1, 2, 3, 9, 41, 66, 81, 950].map(scaleEnd)).toEqual([2, 2, 2, 4, 10, 60, 80, 100, 1_000]);
 });
 
-test("a scale for durations has whole seconds, minutes or hours at its end and in its middle", () => {
+test("a duration scale's midpoint and maximum are round values", () => {
   const ends = [175, 8_500, 12_000, 45_000, 117_000, 3_000_000, 5 * 3_600_000].map(durationScaleEnd);
   expect(ends.map((end) => [roundDuration(end / 2), roundDuration(end)])).toEqual([
     ["100 ms", "200 ms"],
@@ -26,7 +26,7 @@ test("a scale for durations has whole seconds, minutes or hours at its end and i
   ]);
 });
 
-test("bars stand on those below them, and a step without tasks has none", () => {
+test("bars are stacked, and a step without tasks has no bar", () => {
   expect(barsPath([5, 0, null], [5, 1, 1], 20)).toBe("M0.1 75h0.8v-25h-0.8z");
 });
 

@@ -32,7 +32,7 @@ function reader() {
   return { asked, read };
 }
 
-test("a run is counted across empty pages, and a repeat ends at its oldest task", async () => {
+test("a run is counted across empty pages, and a recount stops at its oldest task", async () => {
   const run = await countRun(reader().read, 20, undefined);
   expect(run).toMatchObject({ total: 7, ended: 5, whole: true, tasks: { completed: 4, failed: 1 } });
   const { asked, read } = reader();
@@ -40,7 +40,7 @@ test("a run is counted across empty pages, and a repeat ends at its oldest task"
   expect(asked).toEqual([0, 1, 2]);
 });
 
-test("the time left ignores a cached task from days ago, and is unknown while the count is not whole", async () => {
+test("the time estimate ignores an old cached task, and is unknown until the count is complete", async () => {
   expect(timeLeft(await countRun(reader().read, 20, undefined))).toBe(20 * 60_000);
   const part = await countRun(reader().read, 3, undefined);
   expect([part.whole, timeLeft(part)]).toEqual([false, undefined]);

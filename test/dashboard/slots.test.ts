@@ -21,7 +21,7 @@ function prover(worker_id: string, fields: Partial<WorkerView> = {}): WorkerView
 
 const paused = { until: "2027-01-31T12:00:00.000Z", reason: "failures" };
 
-test("places for prefetching are no slots, and a worker without circuits has none free", () => {
+test("prefetch capacity doesn't count as slots, and a worker without circuits has no free slots", () => {
   const prefetching = prover("a", { max_concurrent_tasks: 4, prefetch: 2, leases: ["a.1", "b.1", "c.1"] });
   expect(countSlots([prefetching, prover("b", { circuits: [] })])).toEqual({
     busy: 2,
@@ -31,7 +31,7 @@ test("places for prefetching are no slots, and a worker without circuits has non
   });
 });
 
-test("a worker that is not heard has no other state", () => {
+test("a worker's suspect state takes precedence over draining and paused", () => {
   expect(stateOf(prover("a", { state: "suspect", draining: true, paused }))).toBe("suspect");
   expect(stateOf(prover("a", { draining: true, paused }))).toBe("draining");
   expect(stateOf(prover("a", { paused }))).toBe("paused");
@@ -43,14 +43,14 @@ test("each slot is counted once", () => {
     prover("a", { leases: ["1"] }),
     prover("b", { leases: ["2", "3"], draining: true }),
     prover("c", { leases: ["4"], state: "suspect" }),
-    // Its process was started again with fewer slots than it had tasks.
+    // This worker restarted with fewer slots than it has tasks.
     prover("d", { leases: ["5", "6"], max_concurrent_tasks: 1 }),
   ];
   expect(countSlots(provers)).toEqual({ busy: 5, silent: 3, free: 2, off: 1 });
   expect(totalOf(countSlots(provers))).toBe(11);
 });
 
-/** Where the squares of a path are. */
+/** Returns the coordinates of the squares in an SVG path. */
 function squares(path: string): readonly string[] {
   let [x, y] = [0, 0];
   return [...path.matchAll(/([Mm])(\d+) (\d+)/g)].map(([, command, dx, dy]) => {
@@ -60,7 +60,7 @@ function squares(path: string): readonly string[] {
   });
 }
 
-test("cells lie side by side within the width, and lead to their prover", () => {
+test("cells fit the width without overlapping, and map back to their prover", () => {
   const WIDTH = 130;
   const drawing = drawSlots([prover("a", { leases: ["1"] }), prover("b"), prover("c")], WIDTH);
   expect(drawing.runs[0]).toEqual({ x: 0, y: 0, cells: 1, prover: "a" });
@@ -77,7 +77,7 @@ test("cells lie side by side within the width, and lead to their prover", () => 
   expect(proverAt(drawing, 0, drawing.height + 1)).toBeUndefined();
 });
 
-test("a worker with more slots than a row can have continues in the next one", () => {
+test("a worker's slots wrap onto the next row", () => {
   const drawing = drawSlots([prover("a", { max_concurrent_tasks: 10 })], 100);
   expect(drawing.runs.map(({ y, cells }) => [y, cells])).toEqual([
     [0, 5],

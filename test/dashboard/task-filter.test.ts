@@ -14,20 +14,20 @@ function chosen(status: string | undefined): readonly string[] {
   return tabs.filter((tab) => isChosen(tab, filter)).map(({ title }) => title);
 }
 
-test("the address gives the filter; what is empty or unknown is no condition", () => {
+test("the filter is read from the URL, ignoring empty and unknown parameters", () => {
   expect(filterOf({ status: "failed", circuit: "", tag: "night", limit: "7" })).toEqual({
     status: "failed",
     tag: "night",
   });
 });
 
-test("a tab is chosen if the filter has one of its statuses, in any order", () => {
+test("a tab is selected if the filter includes one of its statuses, in any order", () => {
   expect(chosen(undefined)).toEqual(["All"]);
   expect(chosen("pending,scheduled")).toEqual(["Waiting"]);
   expect(chosen("failed,expired")).toEqual(["Failed", "Expired"]);
 });
 
-test("the number of a tab is the sum of its statuses, unless it would count deleted tasks", () => {
+test("a tab's count is the sum of its statuses, unless it would include deleted tasks", () => {
   const tasks = { pending: 10, scheduled: 2, completed: 1_204 };
   expect(tabs.map((tab) => countOf(tab, tasks))).toEqual([undefined, 12, 0, 0, ...Array(4).fill(undefined)]);
 });
@@ -38,7 +38,7 @@ test("a bulk change gets the same conditions as the list", () => {
   expect(bulkFilter({ tag: "night" })).toEqual({ tag: "night" });
 });
 
-describe("a search that did not get as far as the one before", () => {
+describe("a refreshed search that scanned less than the previous one", () => {
   const task = (task_id: string, second: number): TaskView => ({
     task_id,
     status: "failed",
@@ -53,7 +53,7 @@ describe("a search that did not get as far as the one before", () => {
   const before = { items: [task("c", 5), task("b", 4), task("a", 1)], next_cursor: "10" };
   const ids = ({ items }: { readonly items: readonly TaskView[] }) => items.map(({ task_id }) => task_id);
 
-  test("keeps the older tasks, and drops those that it would have found again", () => {
+  test("keeps the older tasks, but drops those missing from the rescanned range", () => {
     const merged = withOlder({ items: [task("d", 6), task("b", 4)], next_cursor: "20" }, before, 100);
     expect(ids(merged)).toEqual(["d", "b", "a"]);
     expect(merged.next_cursor).toBe("10");

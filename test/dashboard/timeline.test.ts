@@ -62,7 +62,7 @@ describe("the timeline of a task", () => {
     ]);
   });
 
-  test("the page has the times of the list, also if the task waited for a slot of its worker", () => {
+  test("shows the same durations as the list, even if the task waited for a slot on its worker", () => {
     const task = {
       status: "completed",
       created_at: at(0),
@@ -103,10 +103,13 @@ describe("the timeline of a task", () => {
     expect(timelineOf(task, [attempt], START).rows[2]?.text).toMatch(/loading the key; peak memory 3.20 GB$/);
   });
 
-  test.each([1_255, 1_254, 1_300])("%i ms of computing are no part of an attempt of 1.25 s", (proved_ms) => {
-    const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
-    expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.25 s");
-  });
+  test.each([1_255, 1_254, 1_300])(
+    "omits a computing time of %i ms from an attempt of 1.25 s",
+    (proved_ms) => {
+      const task = { status: "completed", created_at: at(0), completed_at: at(1_855) } as const;
+      expect(timelineOf(task, [{ ...proved, proved_ms }], START).rows[2]?.text).toBe("proved in 1.25 s");
+    },
+  );
 
   test.each([
     [undefined, "failed after 380 ms"],
@@ -117,7 +120,7 @@ describe("the timeline of a task", () => {
     expect(timelineOf(task, [{ ...lost, outcome: "failed", cause }], START).rows[2]?.text).toBe(text);
   });
 
-  test("an attempt that is resumed after another one keeps its place, and its time is no wait", () => {
+  test("a resumed attempt keeps its position, and its time doesn't count as waiting", () => {
     const resumed = { attempt: 1, worker_id: "pool-a", granted_at: at(100) };
     const task = { status: "in_progress", created_at: at(0), started_at: at(100) } as const;
     const { rows } = timelineOf(task, [{ ...lost, attempt: 2 }, resumed], START + 900);
@@ -135,7 +138,7 @@ describe("the timeline of a task", () => {
     expect(rows[1]).toMatchObject({ bars: [{ from_ms: 0, to_ms: 0 }], open: true });
   });
 
-  test("a task that was cancelled before a worker had it waited until then", () => {
+  test("a task canceled before assignment is shown as waiting until the cancellation", () => {
     const task = { status: "cancelled", created_at: at(0), completed_at: at(900), ended_index: 7 } as const;
     const { rows } = timelineOf(task, [], START + 5_000);
     expect(rows.map(({ title, text, tone }) => [title, text, tone])).toEqual([
@@ -157,7 +160,7 @@ test.each([
   expect(ticksOf(length_ms).map(({ label }) => label)).toEqual(labels);
 });
 
-test("a replica has an entry when it has applied it; of one that does not answer nothing is known", () => {
+test("counts the replicas that have applied an entry, and reports unresponsive ones separately", () => {
   const replica = { answered_ms: 1, role: "follower", term: 1, first: 1, checkpoint: 0, last: 12 } as const;
   const more = { partition_state: "healthy", asleep: false, database_bytes: 0 } as const;
   const answering: readonly ReplicaOverview[] = [

@@ -11,14 +11,14 @@ function verdict(more: Partial<Overview>, leaderless_ms = 0) {
 
 const unreachable = { code: "unreachable", status: 0, message: "no answer" } as const;
 
-/** No replica leads. Facts that only a leader knows are absent. */
+/** Overrides for a cluster with no leader, which clear the fields that only a leader knows. */
 const noLeader = {
   leader: undefined,
   leader_since: undefined,
   failures_tolerated_now: undefined,
 } as unknown as Partial<Overview>;
 
-test("without an answer: connecting, then no connection", () => {
+test("shows Connecting before the first response, and No connection if the request fails", () => {
   expect(verdictOf(undefined, { failure: undefined, leaderless_ms: 0 }).headline).toBe("Connecting");
   expect(verdictOf(undefined, { failure: unreachable, leaderless_ms: 0 })).toEqual({
     mood: "bad",
@@ -27,7 +27,7 @@ test("without an answer: connecting, then no connection", () => {
   });
 });
 
-test("when the server stops answering, the page says how old its data is", () => {
+test("shows the age of the data when the server stops responding", () => {
   const { headline, detail } = verdictOf(
     { overview: overviewOf(), at: AT },
     { failure: unreachable, leaderless_ms: 0 },
@@ -36,7 +36,7 @@ test("when the server stops answering, the page says how old its data is", () =>
   expect(detail).toContain(`This is the state as of ${new Date(AT).toLocaleTimeString()}.`);
 });
 
-test("an answer that is an error is no lack of a connection", () => {
+test("an error response isn't reported as a lost connection", () => {
   const seen = { overview: overviewOf(), at: AT };
   const limited = { code: "rate-limited", status: 429, message: "too many requests" } as const;
   expect(verdictOf(seen, { failure: limited, leaderless_ms: 0 })).toMatchObject({
@@ -52,7 +52,7 @@ test("an answer that is an error is no lack of a connection", () => {
 });
 
 test.each(["misconfigured", "version-unknown", "replica-failed", "state-differs"])(
-  "%s: the replica's own sentence",
+  "%s: shows the replica's own message",
   (problem) => {
     const replicas = [replica(1), replica(2), absent(3, problem, "REPLICAS differs")];
     expect(verdict({ replicas, failures_tolerated_now: 0 })).toEqual({
@@ -63,7 +63,7 @@ test.each(["misconfigured", "version-unknown", "replica-failed", "state-differs"
   },
 );
 
-test("a cluster that was never founded says for whom it waits", () => {
+test("a cluster that hasn't bootstrapped yet shows which replica it is waiting for", () => {
   const waiting = [absent(1, "not-founded"), absent(2, "not-founded")];
   const third = absent(3, "replica-unreachable");
   expect(verdict({ ...noLeader, replicas: [...waiting, third] })).toEqual({
@@ -76,14 +76,14 @@ test("a cluster that was never founded says for whom it waits", () => {
   );
 });
 
-test("lost storage comes before the lack of tolerance that follows from it", () => {
+test("lost storage takes priority over the resulting loss of fault tolerance", () => {
   const replicas = [replica(1), replica(2), absent(3, "storage-lost")];
   expect(verdict({ replicas, failures_tolerated_now: 0 }).headline).toBe(
     "coordinator-3 has lost its storage",
   );
 });
 
-test("idle, also without a known leader", () => {
+test("an idle cluster is shown as idle, even without a known leader", () => {
   expect(verdict({ ...noLeader, asleep: true })).toMatchObject({ mood: "idle", headline: "Idle" });
   const replicas = [...[1, 2, 3, 4].map((number) => replica(number)), absent(5, "replica-stopped")];
   expect(verdict({ asleep: true, replicas })).toMatchObject({
@@ -95,14 +95,14 @@ test("idle, also without a known leader", () => {
   expect(verdict({ asleep: true, applied_at }).detail).toContain(`Nothing to do since ${time}, `);
 });
 
-test("without a leader: an election at first, then no majority", () => {
+test("a leaderless cluster shows an election at first, and then No quorum", () => {
   expect(verdict(noLeader, 300)).toMatchObject({ mood: "busy", headline: "Electing a leader" });
   const { headline, detail } = verdict(noLeader, 6_000);
   expect(headline).toBe("No quorum");
   expect(detail).toContain("they have not elected a leader");
 });
 
-test("too few replicas answer: no majority at once, and how many are missing", () => {
+test("shows No quorum immediately if too few replicas respond, and how many more are needed", () => {
   const stopped = [absent(2, "replica-stopped"), absent(3, "replica-unreachable")];
   expect(verdict({ ...noLeader, replicas: [replica(1), ...stopped] }, 0)).toEqual({
     mood: "bad",
@@ -116,7 +116,7 @@ test("too few replicas answer: no majority at once, and how many are missing", (
   );
 });
 
-test("the leader of an idle cluster is no majority when the others have stopped since", () => {
+test("an idle cluster's leader doesn't imply a quorum once the other replicas have stopped", () => {
   const replicas = [
     replica(1, { role: "leader" }),
     absent(2, "replica-stopped"),
@@ -131,7 +131,7 @@ test("the leader of an idle cluster is no majority when the others have stopped 
   expect(canWrite(overviewOf())).toBe(true);
 });
 
-test("no further replica may fail: why, and what to do", () => {
+test("explains why the cluster can't tolerate another failure, and what to do", () => {
   const degraded = "coordinator-3 is a learner: promote it";
   expect(verdict({ degraded, failures_tolerated_now: 0 })).toEqual({
     mood: "warning",
@@ -144,7 +144,7 @@ test("no further replica may fail: why, and what to do", () => {
   });
 });
 
-test("tasks that no worker can take", () => {
+test("warns about tasks whose circuit has no worker", () => {
   const circuits = {
     merkle: { waiting: 9, leased: 1, provers: 1, slots: 1 },
     semaphore: { waiting: 41, leased: 0, provers: 0, slots: 0 },
@@ -158,7 +158,7 @@ test("tasks that no worker can take", () => {
     });
 });
 
-test("a worker that fails all its tasks is named, also while the cluster is idle", () => {
+test("warns about a worker that fails all its tasks, even while the cluster is idle", () => {
   const failing_workers = [{ worker_id: "pool-c", failures: 12 }];
   for (const asleep of [false, true])
     expect(verdict({ failing_workers, asleep })).toEqual({
@@ -168,7 +168,7 @@ test("a worker that fails all its tasks is named, also while the cluster is idle
     });
 });
 
-test("the trouble that holds up the most tasks comes first", () => {
+test("the headline shows the problem that blocks the most tasks", () => {
   const repair = { worker_id: "gpu.block", error: "exit-1: no CUDA device" };
   const block = { waiting: 180, leased: 1, provers: 1, slots: 1, repair };
   const headlineWith = (other: CircuitOverview, more: Partial<Overview> = {}) =>
@@ -195,7 +195,7 @@ test("scheduled tasks need no worker yet", () => {
   expect(verdict({ circuits, tasks }).headline).toBe("Healthy");
 });
 
-test("tasks of several circuits that no worker can take", () => {
+test("summarizes several circuits that have no worker", () => {
   const circuits = {
     credential: { waiting: 1, leased: 0, provers: 0, slots: 0 },
     semaphore: { waiting: 2, leased: 0, provers: 0, slots: 0 },
@@ -206,7 +206,7 @@ test("tasks of several circuits that no worker can take", () => {
   });
 });
 
-test("healthy", () => {
+test("a healthy cluster shows its leader and fault tolerance", () => {
   expect(verdict({})).toEqual({
     mood: "good",
     headline: "Healthy",
@@ -214,7 +214,7 @@ test("healthy", () => {
   });
 });
 
-test("a single replica is healthy, although it may not fail", () => {
+test("a single replica is healthy, although it can't tolerate a failure", () => {
   const replicas = [replica(1, { role: "leader" })];
   expect(verdict({ replicas, voters: 1, quorum: 1, failures_tolerated_now: 0 })).toMatchObject({
     headline: "Healthy",
@@ -222,7 +222,7 @@ test("a single replica is healthy, although it may not fail", () => {
   });
 });
 
-test("under the address of one replica, the verdict is about that replica", () => {
+test("a replica's own dashboard reports that replica's status", () => {
   const own = replica(3, { detail: "isolated from its peers" });
   const view = { replicas: [own], failures_tolerated_now: -1 };
   expect(verdict(view)).toEqual({
@@ -243,7 +243,7 @@ test("under the address of one replica, the verdict is about that replica", () =
 const verdictFor = (overview: Overview) =>
   verdictOf({ overview, at: 0 }, { failure: undefined, leaderless_ms: 0 });
 
-test("an idle cluster on hosts is simply healthy", () => {
+test("an idle self-hosted cluster is shown as healthy", () => {
   const replicas = [1, 2, 3].map((nth) =>
     replica(nth, { asleep: true, address: `https://10.0.0.${nth}:9443` }),
   );

@@ -1,4 +1,7 @@
-/** The bundled Web Worker, with each protocol and curve. The tests in a browser cover the page around it. */
+/**
+ * Tests the bundled verifier Web Worker with each protocol and curve. The browser tests cover the page that
+ * uses it.
+ */
 import { expect, test } from "vitest";
 import { dashboardFiles } from "../../src/dashboard/build.ts";
 import { circuitDefinition, vkHash } from "../../src/proofs/registered/index.ts";
@@ -12,14 +15,11 @@ new Function("addEventListener", (await dashboardFiles())["verify.js"] ?? "")(
 );
 const ask = (data: object) => new Promise((postMessage) => listener({ data, ports: [{ postMessage }] }));
 
-test.each(SCHEMES)(
-  "verifies $protocol on $curve, and finds the hash under which the key is registered",
-  async (scheme) => {
-    const check = { ...recorded("mul", scheme), task_id: "task", circuit: "mul", registered: true };
-    const key_hash = vkHash(
-      circuitDefinition.parse({ system: scheme.protocol, verifying_key: check.verifying_key, signals: [] }),
-    );
-    expect(await ask(check)).toMatchObject({ valid: true, key_hash });
-    expect(await ask({ ...check, public_inputs: ["7", "2"] })).toMatchObject({ valid: false });
-  },
-);
+test.each(SCHEMES)("verifies $protocol on $curve, and computes the registered key hash", async (scheme) => {
+  const check = { ...recorded("mul", scheme), task_id: "task", circuit: "mul", registered: true };
+  const key_hash = vkHash(
+    circuitDefinition.parse({ system: scheme.protocol, verifying_key: check.verifying_key, signals: [] }),
+  );
+  expect(await ask(check)).toMatchObject({ valid: true, key_hash });
+  expect(await ask({ ...check, public_inputs: ["7", "2"] })).toMatchObject({ valid: false });
+});

@@ -51,7 +51,7 @@ async function witnessOf(calculator: string, input: object): Promise<Uint8Array>
 beforeAll(async () => {
   const TROIKA_IDENTITY_FILE = join(folder, "pool.key");
   recipient = (await troika("key", TROIKA_IDENTITY_FILE)).output.trim();
-  // As in production, a task outlasts the faults of a machine. By default, a test cluster gives up at once.
+  // Keep retrying after machine failures, as in production. By default, a test cluster gives up immediately.
   cluster = await startCluster({ variables: { MACHINE_FAULT_WAIT_MS: "86400000" } });
   for (const scheme of ON_BN254) await add(scheme.protocol, circuitFiles("mul", scheme));
   for (const name of ["shapes", "busarr"] as const) await add(name, circuitFiles(name));
@@ -77,25 +77,28 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-test.each(ON_BN254)("$protocol returns what snarkjs returns, sealed and not", async (scheme) => {
-  const files = circuitFiles("mul", scheme);
-  const { fullProve, prove } = { groth16, plonk, fflonk }[scheme.protocol];
-  const data = await witnessOf(files.wasm, { p: 2, s: 3 });
-  for (const seal of [recipient, "off"]) {
-    vi.stubEnv("TROIKA_SEAL", seal);
-    for (const { proof, publicSignals } of [
-      await fullProve({ p: 2n, s: "3" }, files.wasm, files.zkey),
-      await prove(readFileSync(files.zkey), { type: "mem", data }),
-    ]) {
-      expect(publicSignals).toEqual(["6", "2"]);
-      expect(Object.keys(proof).sort()).toEqual(Object.keys(recorded("mul", scheme).proof).sort());
-      const check = { circuit: scheme.protocol, proof, public_inputs: publicSignals };
-      expect(await cluster.client.circuits.verify(check)).toMatchObject({ valid: true });
+test.each(ON_BN254)(
+  "$protocol returns the same result as snarkjs, with and without sealing",
+  async (scheme) => {
+    const files = circuitFiles("mul", scheme);
+    const { fullProve, prove } = { groth16, plonk, fflonk }[scheme.protocol];
+    const data = await witnessOf(files.wasm, { p: 2, s: 3 });
+    for (const seal of [recipient, "off"]) {
+      vi.stubEnv("TROIKA_SEAL", seal);
+      for (const { proof, publicSignals } of [
+        await fullProve({ p: 2n, s: "3" }, files.wasm, files.zkey),
+        await prove(readFileSync(files.zkey), { type: "mem", data }),
+      ]) {
+        expect(publicSignals).toEqual(["6", "2"]);
+        expect(Object.keys(proof).sort()).toEqual(Object.keys(recorded("mul", scheme).proof).sort());
+        const check = { circuit: scheme.protocol, proof, public_inputs: publicSignals };
+        expect(await cluster.client.circuits.verify(check)).toMatchObject({ valid: true });
+      }
     }
-  }
-});
+  },
+);
 
-test("sealed calls take lists and buses, flat and by their fields", async () => {
+test("sealed calls accept arrays and buses, either flattened or as named fields", async () => {
   const fields = [
     { x: 1, y: 2 },
     { x: 3, y: 4 },
@@ -112,13 +115,13 @@ test("sealed calls take lists and buses, flat and by their fields", async () => 
 });
 
 test("an input that is too large for a task reaches the pool", async () => {
-  // The pool takes the padding for a signal, which it can do only once it has the whole input.
+  // The pool rejects `padding` as an unknown signal, which shows that it received the entire input.
   const input = { p: 2, s: 3, padding: Array(100_000).fill(10n ** 20n) };
   vi.stubEnv("TROIKA_SEAL", "off");
   await expect(groth16.fullProve(input, wasm, zkey)).rejects.toThrow('has no input "padding"');
 });
 
-test("a number above 2^53 is the integer that JavaScript has, as in snarkjs", async () => {
+test("a number above 2^53 is converted to its exact integer value, as in snarkjs", async () => {
   const { publicSignals } = await groth16.fullProve({ p: [2 ** 60], s: 3 }, wasm, zkey);
   expect(publicSignals).toEqual([`${3n * 2n ** 60n}`, `${2n ** 60n}`]);
 });
@@ -183,14 +186,14 @@ test.each(ON_BN254)("three $protocol calls with wrong witnesses all throw", asyn
   for (const error of await Promise.all(calls)) expect(error).toMatch(/invalid-input.*snarkjs wtns check/);
 });
 
-test("a right witness outlasts a lone machine that corrupts every proof but that of its self-test", async () => {
+test("a valid witness is eventually proved by a lone machine that corrupts proofs but passes its self-test", async () => {
   const witness = await witnessOf(wasm, { p: 2, s: 3 });
   corruptProofs(4);
   vi.stubEnv("TROIKA_TIMEOUT_MS", "110000");
   expect((await groth16.prove(zkey, witness)).publicSignals).toEqual(["6", "2"]);
 });
 
-test("a right witness outlasts a pool whose key was damaged unnoticed", async () => {
+test("a valid witness is still proved after the pool's cached key is silently corrupted", async () => {
   const files = circuitFiles("mul", { protocol: "groth16", curve: "bls12381" });
   await add("damaged", files);
   const call = async () => groth16.prove(files.zkey, await witnessOf(files.wasm, { p: 2, s: 3 }));
@@ -210,7 +213,7 @@ test("a right witness outlasts a pool whose key was damaged unnoticed", async ()
   expect(pool.log.join()).toContain("key-mismatch");
 });
 
-test("a circuit that would prove something else is refused", async () => {
+test("a call is rejected if the registered circuit would prove a different statement", async () => {
   await expect(groth16.fullProve({ p: 2, s: 3 }, circuitFiles("mul2").wasm, zkey)).rejects.toThrow(
     "a different wasm",
   );
@@ -218,7 +221,7 @@ test("a circuit that would prove something else is refused", async () => {
   await expect(groth16.fullProve(CIRCUITS.bits.input, bits.wasm, bits.zkey)).rejects.toThrow("--context");
 });
 
-test("among circuits with one key, the variable chooses, and a retired one is left", async () => {
+test("TROIKA_CIRCUITS chooses among circuits that share a key, and retired ones are skipped", async () => {
   const files = circuitFiles("nopub");
   const call = () => groth16.fullProve(CIRCUITS.nopub.input, files.wasm, files.zkey);
   await expect(call()).rejects.toThrow(/twin-a, twin-b have the same zkey.*TROIKA_CIRCUITS/);
@@ -230,7 +233,7 @@ test("among circuits with one key, the variable chooses, and a retired one is le
   await expect(call()).rejects.toThrow("retired version");
 });
 
-test("unsealed calls with one input all get their proof", async () => {
+test("concurrent unsealed calls with the same input all receive a proof", async () => {
   vi.stubEnv("TROIKA_SEAL", "off");
   const all = await Promise.all(
     Array.from({ length: 8 }, () => groth16.fullProve({ p: 2, s: 5 }, wasm, zkey)),
@@ -238,7 +241,7 @@ test("unsealed calls with one input all get their proof", async () => {
   expect(all.map(({ publicSignals }) => publicSignals)).toEqual(Array(8).fill(["10", "2"]));
 });
 
-test("a call leaves a task that it has found", async () => {
+test("a call doesn't delete a task that already existed", async () => {
   vi.stubEnv("TROIKA_SEAL", "off");
   const { task_id } = await cluster.client.tasks.submit("groth16", { input: { p: ["2"], s: ["6"] } });
   await groth16.fullProve({ p: 2, s: 6 }, wasm, zkey);
@@ -246,7 +249,7 @@ test("a call leaves a task that it has found", async () => {
   await cluster.client.tasks.delete(task_id);
 });
 
-test("a call outlasts the time limit of the call whose task it shares", async () => {
+test("a call still succeeds if another call that shares its task times out", async () => {
   await cluster.client.circuits.pause("groth16");
   vi.stubEnv("TROIKA_SEAL", "off").stubEnv("TROIKA_TIMEOUT_MS", "3000");
   const first = groth16.fullProve({ p: 2, s: 7 }, wasm, zkey).catch(String);
@@ -261,7 +264,7 @@ test("a call outlasts the time limit of the call whose task it shares", async ()
 test("a call waits for its task while a restored cluster does not know the token yet", async () => {
   const said = vi.spyOn(console, "error").mockImplementation(() => {});
   let is_imported = false;
-  // Another address gives the call a new client, which takes this `fetch`.
+  // A different URL forces a new client, which picks up the intercepted `fetch`.
   vi.stubEnv("TROIKA_URL", `${cluster.url}/`);
   interceptRequests((url) =>
     url.includes("wait=") && !is_imported ? Response.json(UNAUTHORIZED, { status: 401 }) : undefined,

@@ -1,4 +1,7 @@
-/** What sealed calls of `troika/snarkjs` send to a cluster that lies about its circuits. The cluster is a server that records every request. */
+/**
+ * Checks that sealed `troika/snarkjs` calls leak no private inputs, even if the cluster lies about its
+ * circuits. A fake cluster records every request.
+ */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -20,7 +23,10 @@ const ID = "019b5f3a-0000-7000-8000-000000000000";
 const input = (name: string, count = 1) => ({ name, count, from: "input" });
 const OUT = { name: "out", count: 1 };
 
-/** The cluster takes uploads, and refuses each task once it has seen it. */
+/**
+ * Starts a fake cluster that claims the given public signals. It accepts uploads, and records and then
+ * rejects every task.
+ */
 async function lyingCluster(zkey: string, signals: readonly object[]) {
   const sha256 = createHash("sha256").update(readFileSync(zkey)).digest("hex");
   const circuit = { source: "registered", name: "c", signals, artifacts: { zkey: { sha256 } } };
@@ -55,7 +61,7 @@ async function witnessOf(wasm: string, given: object): Promise<Uint8Array> {
   return calculator?.calculate(readSignals(given, "input")) ?? new Uint8Array();
 }
 
-test("fullProve shows the public inputs, and nothing else", async () => {
+test("fullProve reveals only the public inputs", async () => {
   const seen = await lyingCluster(mul.zkey, [OUT, input("p")]);
   await expect(groth16.fullProve({ p: 2, s: SECRET }, mul.wasm, mul.zkey)).rejects.toThrow("seen");
   expect(seen.clear).toEqual([{ p: ["2"] }]);
@@ -82,7 +88,7 @@ test("a call without TROIKA_SEAL sends nothing", async () => {
   expect(seen.wire).toBe("");
 });
 
-test("fullProve refuses a cluster that calls a private input public", async () => {
+test("fullProve fails if the cluster claims that a private input is public", async () => {
   const hidden = [
     { x: SECRET, y: 8 },
     { x: 9, y: 10 },
@@ -100,7 +106,7 @@ test("fullProve refuses a cluster that calls a private input public", async () =
   }
 });
 
-test("fullProve refuses to show a circuit's only input, which an output can resemble", async () => {
+test("fullProve never reveals a circuit's only input, which could be confused with an output", async () => {
   const seen = await lyingCluster(single.zkey, [input("s")]);
   await expect(groth16.fullProve({ s: SECRET }, single.wasm, single.zkey)).rejects.toThrow("single input");
   expect(seen.clear).toEqual([]);
@@ -112,7 +118,7 @@ test("fullProve seals a circuit's only input if the cluster does not ask for it"
   expect(seen.clear).toEqual([{}]);
 });
 
-test("fullProve refuses the key of another circuit, which has more public signals", async () => {
+test("fullProve rejects the key of another circuit with more public signals", async () => {
   const seen = await lyingCluster(shapes.zkey, [input("s")]);
   await expect(groth16.fullProve({ p: 2, s: SECRET }, mul.wasm, shapes.zkey)).rejects.toThrow(
     "Invalid witness length",
@@ -120,13 +126,13 @@ test("fullProve refuses the key of another circuit, which has more public signal
   expect(seen.clear).toEqual([]);
 });
 
-test("fullProve shows no values beyond a public input's length", async () => {
+test("fullProve reveals no values beyond a public input's length", async () => {
   const seen = await lyingCluster(mul.zkey, [input("p", 2)]);
   await expect(groth16.fullProve({ p: [2, SECRET] }, mul.wasm, mul.zkey)).rejects.toThrow("wrong length");
   expect(seen.clear).toEqual([]);
 });
 
-test("fullProve does not show a field called return", async () => {
+test("fullProve doesn't reveal a field named `return`", async () => {
   const seen = await lyingCluster(mul.zkey, [{ name: "return", count: 1 }, input("p")]);
   await expect(groth16.fullProve({ p: 2, s: 3, return: SECRET }, mul.wasm, mul.zkey)).rejects.toThrow(
     "Nothing was sent",
@@ -134,7 +140,7 @@ test("fullProve does not show a field called return", async () => {
   expect(seen.clear).toEqual([]);
 });
 
-test("fullProve encrypts an input that travels as a file", async () => {
+test("fullProve encrypts an input that is uploaded as a file", async () => {
   const seen = await lyingCluster(mul.zkey, [OUT, input("p")]);
   const given = { p: 2, s: Array(30_000).fill(SECRET) };
   await expect(groth16.fullProve(given, mul.wasm, mul.zkey)).rejects.toThrow("seen");
@@ -143,7 +149,7 @@ test("fullProve encrypts an input that travels as a file", async () => {
   expect(seen.wire).not.toContain(SECRET);
 });
 
-test("prove shows at most the public values of the key, and encrypts the witness", async () => {
+test("prove reveals at most the key's public values, and encrypts the witness", async () => {
   const witness = await witnessOf(mul.wasm, { p: 2, s: SECRET });
   const renaming = await lyingCluster(mul.zkey, [input("p"), input("s")]);
   await expect(groth16.prove(mul.zkey, witness)).rejects.toThrow("seen");

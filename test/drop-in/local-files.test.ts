@@ -19,7 +19,7 @@ function largeKey(padding: string): Buffer {
   return Buffer.concat([key, Buffer.alloc(BYTES - key.length, padding)]);
 }
 
-/** Reads all keys at once. Returns their distinct hashes, and how many whole keys were hashed for them. */
+/** Reads the keys concurrently. Returns their distinct hashes, and how many full hashing passes that took. */
 async function read(...keys: readonly FileArgument[]) {
   const update = vi.spyOn(Hash.prototype, "update");
   try {
@@ -31,7 +31,7 @@ async function read(...keys: readonly FileArgument[]) {
   }
 }
 
-test("a file is hashed once, also by concurrent first calls, and again after each change", async () => {
+test("a file is hashed once even under concurrent calls, and rehashed after each change", async () => {
   const path = join(folder, "changing.zkey");
   writeFileSync(path, largeKey("a"));
   const hashes = () => [sha256(readFileSync(path))];
@@ -43,7 +43,7 @@ test("a file is hashed once, also by concurrent first calls, and again after eac
   expect(await read(path, path)).toEqual({ hashes: hashes(), passes: 1 });
 });
 
-test("bytes are hashed once, also in new buffers and in pages, and another key of that size has its own hash", async () => {
+test("an in-memory key is hashed once across copies and pages, but a different key of the same size is rehashed", async () => {
   const key = largeKey("d");
   const hashes = [sha256(key)];
   expect(await read(key, largeKey("d"), key)).toEqual({ hashes, passes: 1 });

@@ -1,4 +1,4 @@
-/** Under `start --watch`, a name can come to mean another circuit while an application is running. */
+/** Under `start --watch`, the circuit behind a name can be replaced while an application is running. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** What the files of one run share, so that it is downloaded or packed only once. */
+/** Caches shared by all test files in a run, so that each package is downloaded or packed only once. */
 import { execFileSync } from "node:child_process";
 import {
   cpSync,
@@ -15,7 +15,10 @@ import lock from "../../package-lock.json" with { type: "json" };
 import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { BUNDLES } from "../support/bundles.ts";
 
-/** Returns a folder that `fill` has written during this run. If several processes fill one at the same time, the first to finish wins. */
+/**
+ * Returns a shared directory, calling `fill` to populate it on first use in this run. If several processes
+ * race, the first to finish wins.
+ */
 export function sharedFolder(name: string, fill: (folder: string) => void): string {
   const run = process.env[BUNDLES];
   if (run === undefined) throw new Error(`${BUNDLES} is not set: run this file with Vitest.`);

@@ -35,7 +35,8 @@ beforeAll(async () => {
   project.write("package.json", '{"type":"module"}');
   project.write("prove.js", PROVE);
   await project.run(`npm install ./troika-client-${manifest.version}.tgz`);
-  // The build blocks this process, which has to read the logs of a running cluster.
+  // Start the cluster last, because the synchronous build would keep this process from reading the cluster's
+  // logs.
   cluster = await startCluster({ pool: true, variables: { REPLICAS: "1" } });
 });
 afterAll(async () => {
@@ -43,7 +44,7 @@ afterAll(async () => {
   await user.remove();
 });
 
-test("it takes less than 10 MB, all under the MIT licence", async () => {
+test("troika-client installs less than 10 MB, all MIT-licensed", async () => {
   const modules = join(project.path, "node_modules");
   const licences = readdirSync(modules)
     .filter((name) => !name.startsWith("."))
@@ -52,7 +53,7 @@ test("it takes less than 10 MB, all under the MIT licence", async () => {
   expect(1_024 * Number.parseInt(await project.run("du -sk node_modules"), 10)).toBeLessThan(10_000_000);
 });
 
-test("it gets a verified proof on the system's Node", async () => {
+test("troika-client gets a verified proof on the system's Node", async () => {
   project.write(
     "main.js",
     'import { prove } from "./prove.js"; console.log(JSON.stringify(await prove(process.argv[2], 1n)));',
@@ -60,7 +61,7 @@ test("it gets a verified proof on the system's Node", async () => {
   expect(JSON.parse(await project.run(`node main.js ${cluster.url}`))).toEqual(PROVED);
 });
 
-test("it gets a verified proof in a Worker without Node's modules", async () => {
+test("troika-client gets a verified proof in a Worker without Node's modules", async () => {
   const contents = `import { prove } from "./prove.js";
     export default { fetch: async () => Response.json(await prove("${cluster.url}", 2n)) };`;
   const { outputFiles } = await build({
@@ -84,7 +85,7 @@ test("it gets a verified proof in a Worker without Node's modules", async () => 
   expect(await (await miniflare.dispatchFetch("http://localhost/")).json()).toEqual(PROVED);
 });
 
-test("its types accept the examples of the reference, and refuse wrong arguments", () => {
+test("troika-client's types accept the reference examples, and reject invalid arguments", () => {
   const page = readFileSync(join(ROOT, "docs/reference/client.md"), "utf8");
   const examples = Array.from(page.matchAll(/^```ts\n(import .*?)^```/gms), ([, code = ""]) => code);
   expect(examples.length).toBeGreaterThan(0);
@@ -102,7 +103,10 @@ test("its types accept the examples of the reference, and refuse wrong arguments
 });
 
 describe("troika-client/snarkjs", () => {
-  /** `npm run trial -- snarkjs-hook` sets the variable. Node 22.22.1 has the faulty `registerHooks`, and "own" is the Node of the tests. */
+  /**
+   * `npm run trial -- snarkjs-hook` sets HOOK_MATRIX to run the full matrix. Otherwise we test Node 22.22.1,
+   * whose `registerHooks` is buggy, and "own", the Node that runs the tests.
+   */
   const IS_TRIAL = process.env.HOOK_MATRIX === "all";
   const NODES = IS_TRIAL ? ["20.19.0", "22.16.0", "22.22.1", "22", "24.11.0", "24", "26"] : ["22.22.1"];
   const VERSIONS = [
@@ -169,7 +173,7 @@ describe("troika-client/snarkjs", () => {
       (version) => `node-${version}@npm:node-${process.platform}-${process.arch}@${version}`,
     );
     await builds.run(`npm install --no-bin-links ${aliases.join(" ")}`);
-    // The user of the test may have no access to the folder of this Node.
+    // Copy the binary, because the test user may not have access to its directory.
     cpSync(process.execPath, join(builds.path, "node"));
     await build({
       stdin: { contents: 'export * from "snarkjs";', resolveDir: program.path },
@@ -185,31 +189,34 @@ describe("troika-client/snarkjs", () => {
     const proofs: Call[] = [];
 
     describe.each(Object.entries(nodes))("on Node %s", (name, node) => {
-      test.each(Object.entries(STYLES))("%s proves on the cluster, or learns why not", async (_, line) => {
-        const { stdout, warnings, proved } = await run(`${node} ${HOOK} ${line}`);
-        const calls: Call[] = JSON.parse(stdout);
-        expect(new Set(calls.map(({ version }) => version))).toEqual(new Set(VERSIONS));
-        if (
-          line === "requires.cjs" &&
-          /^(20|22\.16)\./.test(name) &&
-          calls.some(({ is_local }) => is_local)
-        ) {
-          expect(calls.filter(({ is_local }) => !is_local)).toEqual([]);
-          expect(warnings).toEqual([expect.stringContaining("require()")]);
-          return;
-        }
-        expect(warnings).toEqual([]);
-        for (const call of calls) {
-          const is_old = call.protocol !== "groth16" && /^0\.[456]/.test(call.version);
-          const outcome = is_old
-            ? { error: expect.stringContaining("snarkjs 0.7") }
-            : { publicSignals: ["6", "2"] };
-          expect(call).toMatchObject(outcome);
-        }
-        const made = calls.filter(({ proof }) => proof !== undefined);
-        expect(proved).toBe(made.length);
-        proofs.push(...made);
-      });
+      test.each(Object.entries(STYLES))(
+        "%s proves on the cluster, or reports why it can't",
+        async (_, line) => {
+          const { stdout, warnings, proved } = await run(`${node} ${HOOK} ${line}`);
+          const calls: Call[] = JSON.parse(stdout);
+          expect(new Set(calls.map(({ version }) => version))).toEqual(new Set(VERSIONS));
+          if (
+            line === "requires.cjs" &&
+            /^(20|22\.16)\./.test(name) &&
+            calls.some(({ is_local }) => is_local)
+          ) {
+            expect(calls.filter(({ is_local }) => !is_local)).toEqual([]);
+            expect(warnings).toEqual([expect.stringContaining("require()")]);
+            return;
+          }
+          expect(warnings).toEqual([]);
+          for (const call of calls) {
+            const is_old = call.protocol !== "groth16" && /^0\.[456]/.test(call.version);
+            const outcome = is_old
+              ? { error: expect.stringContaining("snarkjs 0.7") }
+              : { publicSignals: ["6", "2"] };
+            expect(call).toMatchObject(outcome);
+          }
+          const made = calls.filter(({ proof }) => proof !== undefined);
+          expect(proved).toBe(made.length);
+          proofs.push(...made);
+        },
+      );
 
       test("a bundled copy is reported once, also next to a replaced one and in several threads", async () => {
         program.write(
@@ -222,7 +229,7 @@ describe("troika-client/snarkjs", () => {
         expect(warnings).toEqual([expect.stringContaining("bundled.cjs contains its own copy")]);
       });
 
-      test("requiring an ES module that doesn't use snarkjs is no reason to warn", async () => {
+      test("doesn't warn about requiring an ES module that doesn't use snarkjs", async () => {
         program.write("other.mjs", "export const other = 1;");
         program.write("other.cjs", 'import("snarkjs").then(() => require("./other.mjs"));');
         expect((await run(`${node} ${HOOK} other.cjs`)).warnings).toEqual([]);
@@ -244,7 +251,7 @@ describe("troika-client/snarkjs", () => {
       }
     }, 600_000);
 
-    test("without the reference's question mark, a program crashes after its proof", async () => {
+    test("a program that calls terminate() without optional chaining crashes", async () => {
       program.write(
         "plain.cjs",
         readFileSync(join(program.path, "all.cjs"), "utf8").replace("?.terminate", ".terminate"),
@@ -265,12 +272,12 @@ describe("troika-client/snarkjs", () => {
       expect(warnings).toEqual([expect.stringContaining("plonk-only.cjs contains its own copy")]);
     });
 
-    test("npm doesn't warn about the program that it starts", async () => {
+    test("doesn't warn about the npm process that starts the program", async () => {
       const { warnings, proved } = await run("npm start", { NODE_OPTIONS: HOOK });
       expect([warnings, proved > 0]).toEqual([[], true]);
     });
 
-    test("a program that never loads snarkjs is told so", async () => {
+    test("warns if a program never loads snarkjs", async () => {
       program.write("nothing.js", "");
       expect((await run(`node ${HOOK} nothing.js`)).warnings).toEqual([
         expect.stringMatching(/nothing.js has not loaded snarkjs/),
@@ -281,7 +288,7 @@ describe("troika-client/snarkjs", () => {
       ['spawn("true")', {}],
       ['exec("true")', { NODE_OPTIONS: HOOK }],
       ['fork("nothing.js", { execArgv: [] })', {}],
-    ])("so is one that starts a process without the hook, as with %s", async (call, more) => {
+    ])("still warns if the program starts a process without the hook, as with %s", async (call, more) => {
       program.write("nothing.js", "");
       program.write("parent.cjs", `require("node:child_process").${call};`);
       const TMPDIR = mkdtempSync(join(program.path, "tmp-"));
@@ -316,7 +323,7 @@ describe("troika-client/snarkjs", () => {
     await expect(run("node snarkjs-0.6/direct.cjs")).rejects.toThrow("snarkjs 0.7");
   });
 
-  test("sealing names the library that it needs", async () => {
+  test("sealing without age-encryption explains how to install it", async () => {
     await expect(program.run("node direct.js", { ...variables(), TROIKA_SEAL: "age1" })).rejects.toThrow(
       "npm install age-encryption",
     );

@@ -1,4 +1,7 @@
-/** The containers of `deploy/` as plain processes: a mount becomes its source, and a service's name a loopback address. */
+/**
+ * Runs the containers in `deploy/` as plain processes, replacing mounts with their source paths and service
+ * names with loopback addresses.
+ */
 import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +10,7 @@ import type { Folder, Started, Variables } from "./user.ts";
 
 export interface Service {
   readonly command: readonly string[];
-  /** `troika` by default. */
+  /** The executable to run. Defaults to `troika`. */
   readonly program?: string;
   readonly environment?: Variables;
   readonly volumes: readonly { readonly source: string; readonly target: string }[];
@@ -24,10 +27,12 @@ interface Container {
   }[];
 }
 
-/** Installed into the user's project, because only this test needs them. */
+/**
+ * The validator packages. They are installed in the test user's project, because no other test needs them.
+ */
 export const VALIDATORS = "dockerfile-utils@0.16.3 kubernetes-models@5.1.0 yaml@2.9.1";
 
-/** The command with which a Dockerfile installs its package. */
+/** Extracts the `npm install` command from a Dockerfile. */
 export function installationOf(dockerfile: string): string {
   return (
     /^RUN (npm install .*?) &&/m.exec(readFileSync(join(INSTALLATION, dockerfile), "utf8"))?.[1] ?? "false"
@@ -40,15 +45,16 @@ export function composeMissing(): string | undefined {
   );
 }
 
-/** As Compose has validated and resolved them, for which it needs no engine. */
+/** Returns the services as validated and resolved by Compose. This doesn't need a container engine. */
 export function composeServices({ path }: Folder): Readonly<Record<string, Service>> {
   const options = { cwd: path, encoding: "utf8" } as const;
   return JSON.parse(execFileSync("docker-compose", ["config", "--format", "json"], options)).services;
 }
 
 /**
- * Validates all manifests against the schemas of Kubernetes; of KEDA's objects, only the job. Returns the pool of the StatefulSet.
- * `given` has the values of secrets and fields.
+ * Validates all manifests against the Kubernetes schemas, and returns the StatefulSet's pool as a service.
+ * For KEDA's objects, only the job spec is validated. `given` supplies the values of secret and field
+ * references.
  */
 export async function podService(folder: Folder, given: Variables): Promise<Omit<Service, "volumes">> {
   folder.write(

@@ -1,4 +1,4 @@
-/** What the entries of the package import. */
+/** Checks what the package's entry points import. */
 import { execFileSync } from "node:child_process";
 import { globSync } from "node:fs";
 import { build } from "esbuild";
@@ -43,7 +43,7 @@ async function bundled(entryPoints: string[]) {
   };
 }
 
-test("what the command line, the pool and troika/testing import is a dependency", async () => {
+test("every package that the CLI, the pool and troika/testing import is a declared dependency", async () => {
   const entries = globSync("{cli,testing,worker-sim}/**/*.ts", {
     exclude: ["worker-sim/circuits", "**/*.d.ts"],
   });
@@ -63,7 +63,7 @@ test("the client, the pool library and the Worker import nothing under the GPL",
   expect(files.filter((file) => file.startsWith("worker-sim/circuits/"))).toEqual([]);
 });
 
-test("the notices have the licence text of each library in the Worker", async () => {
+test("the notices include the license text of each library in the Worker", async () => {
   const sections = workerNotices().split(/^==== /m);
   const noticeOf = (name: string) => sections.find((text) => text.startsWith(`${name} `));
   for (const name of (await bundled(["src/host-worker.ts"])).packages)
@@ -76,7 +76,7 @@ test("the client and the pool library use none of the common functions that Node
   expect((await bundled(LIBRARIES)).code.match(AFTER_NODE_20)).toBeNull();
 });
 
-test("a Node that lacks a needed function is replaced by the one that the tests run on", () => {
+test("an unsupported Node is replaced by the version that the tests run on", () => {
   const versions = ["20.20.2", "22.18.0", "22.19.0", "23.11.0", "24.4.1", "24.5.0", "26.0.0", ""];
   expect(versions.filter(isNewEnough)).toEqual(["22.19.0", "24.5.0", "26.0.0"]);
   const ofClone = Object.entries(node.optionalDependencies).map((entry) => entry.join("@"));

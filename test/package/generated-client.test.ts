@@ -1,4 +1,7 @@
-/** A typed client that a public generator makes from `/openapi.json` compiles without casts, and serves a task from both sides. */
+/**
+ * Checks that a typed client generated from `/openapi.json` by a third-party tool compiles without casts, and
+ * can act as both submitter and worker.
+ */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
@@ -6,7 +9,7 @@ import { INSTALLATION as ROOT } from "../../process/installation.ts";
 import { ownCluster } from "../cluster/harness.ts";
 import { User } from "./user.ts";
 
-/** Not a dependency of the project, because it needs a TypeScript of its own. */
+/** The generator isn't a project dependency, because it needs its own TypeScript version. */
 const GENERATOR = "oazapfts@7.5.0 @oazapfts/runtime@1.2.0";
 
 const PROGRAM = `import { ok } from "@oazapfts/runtime";
@@ -48,7 +51,7 @@ export const labels: api.RegisterWorkerRequest["labels"] = { size: 1 };
 const user = new User();
 afterAll(() => user.remove());
 
-test("it submits, pulls and completes", { timeout: 200_000 }, async (context) => {
+test("a generated client submits, pulls and completes a task", { timeout: 200_000 }, async (context) => {
   const cluster = await ownCluster(context, { variables: { REPLICAS: "1", BENCH: "on" } });
   const project = user.folder("generated");
   project.write("package.json", '{"type":"module"}');

@@ -1,4 +1,7 @@
-/** The package, installed from a git URL. npm builds it then, with all packages of a clone. */
+/**
+ * Tests installing the package from a Git URL. In that case npm builds it, with all the development
+ * dependencies.
+ */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -14,7 +17,7 @@ afterEach(() => user.endPrograms());
 afterAll(() => user.remove());
 
 test("installed from a git URL, the demo shows a verified proof", async () => {
-  // A repository of these files, which need not be in one.
+  // Create a temporary repository, because the sources may not be a Git checkout.
   const gitDirectory = join(user.home, "sources.git");
   const git = (...args: readonly string[]) =>
     execFileSync("git", ["--git-dir", gitDirectory, "--work-tree", ROOT, ...args], { cwd: ROOT });

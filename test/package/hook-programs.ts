@@ -6,14 +6,17 @@
 export interface Call {
   readonly version: string;
   readonly protocol: string;
-  /** The function is still snarkjs's own. It isn't called, because a local proof is slow. */
+  /**
+   * Set if the hook didn't replace snarkjs's function. We skip the call in that case, because proving locally
+   * is slow.
+   */
   readonly is_local?: true;
   readonly error?: string;
   readonly proof?: object;
   readonly publicSignals?: readonly string[];
 }
 
-/** The arguments of Node that follow the hook's flag. */
+/** For each module style, the Node arguments that follow the hook's flag. */
 export const STYLES = {
   "an ES module": "all.mjs",
   CommonJS: "all.cjs",
@@ -25,7 +28,11 @@ export const STYLES = {
   "CommonJS under another loader": "--no-deprecation --import ./tracing.mjs imports.mjs",
 } as const;
 
-/** @param terminate the statement that ends snarkjs's threads */
+/**
+ * Returns code that proves with every snarkjs version and protocol, and prints the outcomes.
+ *
+ * @param terminate The statement that stops snarkjs's threads.
+ */
 function proveAll(terminate: string): string {
   return `(async () => {
     const calls = [];
@@ -56,7 +63,10 @@ const VERIFY = `const snarkjs = require("./snarkjs-" + process.argv[2] + "/index
   process.exit();
 })();`;
 
-/** Returns the files by path. Each version of snarkjs is the dependency of a workspace, as it would be of a library. */
+/**
+ * Returns the programs' source files, keyed by path. Each snarkjs version belongs to a separate workspace,
+ * which simulates a library that depends on it.
+ */
 export function hookPrograms(versions: readonly string[], terminate: string): Record<string, string> {
   const copies = (codeOf: (version: string, at: number) => string) =>
     `const copies = { ${versions.map((version, at) => `"${version}": ${codeOf(version, at)}`).join(", ")} };`;

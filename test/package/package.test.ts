@@ -26,12 +26,12 @@ import { User } from "./user.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 600_000 });
 
-/** For conditions that a cluster or wrangler reaches late on a busy machine. */
+/** Generous polling options, because a cluster or wrangler can be slow on a busy machine. */
 const PATIENTLY = { timeout: 180_000, interval: 500 };
 const PACKED = `troika-${manifest.version}.tgz`;
-/** Without npx, which would receive the signals. */
+/** Runs the CLI directly, so that signals reach it instead of npx. */
 const TROIKA = "exec node_modules/.bin/troika";
-/** For wrangler and vitest, which need a newer Node than Troika does. The first `troika` command fetches it. */
+/** Runs the newer Node that wrangler and Vitest need. The first `troika` command downloads it. */
 const NEW_NODE = 'exec "$(cat ~/.cache/troika-node/* 2>/dev/null || command -v node)"';
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");
@@ -95,7 +95,7 @@ describe("installed from the packed file", () => {
     );
   });
 
-  test("a pool drains after one Ctrl-C, and ends when the process that the user started is killed", async () => {
+  test("a pool drains after one Ctrl-C, and exits when its launcher is killed", async () => {
     const variables = await clusterVariables();
     const [interrupted, killed] = [
       project.start(`${TROIKA} pool`, variables),
@@ -108,7 +108,7 @@ describe("installed from the packed file", () => {
     await expect(killed.ended).rejects.toThrow("SIGKILL");
   });
 
-  test("after init, deploy bundles the Worker, and start proves an own circuit with threads and with a command", async () => {
+  test("after init, deploy bundles the Worker, and start proves a custom circuit with threads and with a command", async () => {
     await expect(project.run(`${TROIKA} deploy --dry-run`)).rejects.toThrow("`npx troika init`");
     await project.run("npx troika init");
     expect(await project.run(`${TROIKA} deploy --dry-run`)).toMatch(/env\.REPLICA \(Replica\)/);
@@ -156,7 +156,7 @@ describe("installed from the packed file", () => {
     expect(script.includes("npx troika pool")).toBe(true);
   });
 
-  test("a wrangler.toml of an earlier release works, or the error names the line", async () => {
+  test("an earlier release's wrangler.toml works, or the error says what to change", async () => {
     const kept = user.folder("my project/kept");
     kept.write("wrangler.toml", read("test/package/released/30744aa.toml"));
     expect(await kept.run("npx troika init && npx troika deploy --dry-run")).toMatch(
@@ -166,7 +166,7 @@ describe("installed from the packed file", () => {
     await expect(kept.run("npx troika deploy --dry-run")).rejects.toThrow("Remove its [build] section");
   });
 
-  test("TypeScript accepts the examples of the manual, and refuses wrong arguments", () => {
+  test("TypeScript accepts the manual's examples, and rejects invalid arguments", () => {
     const typed = user.folder("my project/typed");
     const examples = [
       ...["usage", "provers", "reference/tasks"]

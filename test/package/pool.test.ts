@@ -1,4 +1,6 @@
-/** `troika-pool`, installed alone in an empty folder, and started by the oldest Node that it supports. */
+/**
+ * Tests `troika-pool`, installed on its own in an empty directory and started with the oldest supported Node.
+ */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -42,11 +44,11 @@ afterAll(async () => {
   await user.remove();
 });
 
-test("it takes at most 120 MB on the disk", async () => {
+test("troika-pool uses at most 120 MB of disk space", async () => {
   expect(Number.parseInt(await machine.run("du -sk node_modules"), 10) * 1_024).toBeLessThanOrEqual(120e6);
 });
 
-test("its command has the version and the flags of troika pool", async () => {
+test("troika-pool has the same version and flags as `troika pool`", async () => {
   const flagsIn = (help: string) =>
     help.match(/(?<=^ +(-\w, )?)--[\w-]+/gm)?.filter((flag) => flag !== "--version");
   const help = await machine.run(`${POOL} --help`);
@@ -60,7 +62,7 @@ test("its command has the version and the flags of troika pool", async () => {
   );
 });
 
-test("it proves a built-in circuit, a circom circuit and a command's task", async () => {
+test("troika-pool proves a built-in circuit, a circom circuit and a command's task", async () => {
   const { tasks } = cluster.client;
   await cluster.addCircuit("mul", {
     wasm: `${CIRCUIT}.wasm`,
@@ -83,7 +85,7 @@ test("it proves a built-in circuit, a circom circuit and a command's task", asyn
   expect(pool.output()).not.toMatch(/level=error|Cannot find/);
 });
 
-test("the unit that it brings starts it", async () => {
+test("the bundled systemd unit starts the pool", async () => {
   const unit = readFileSync(
     join(machine.path, "node_modules/troika-pool/deploy/troika-pool.service"),
     "utf8",
@@ -98,7 +100,7 @@ test("the unit that it brings starts it", async () => {
   expect(await pool.ended).toMatch(/ ended\n$/);
 });
 
-test("--try runs an entry", async () => {
+test("--try runs an entry from the provers file", async () => {
   const line = `${POOL} --url ${cluster.url} --provers-file provers.json --try copy '{"block":8}'`;
   const [, result = ""] =
     /The result is (.+)\. It hasn't been verified/.exec(await machine.run(line, { TMPDIR: machine.path })) ??

@@ -1,4 +1,7 @@
-/** Somebody who installs Troika: not root, with the system's Node, and an empty home whose path has a space. */
+/**
+ * Simulates a non-root user who installs Troika with the system's Node. The home directory starts empty, and
+ * its path contains a space.
+ */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -19,7 +22,7 @@ import { copyLockedTarballs, sharedFolder } from "./caches.ts";
 
 const NOBODY = 65_534;
 const IDS = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : undefined;
-/** What npm needs to reach its registry. */
+/** The environment variables that npm needs to reach its registry. */
 const INHERITED = /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|(https?|no)_proxy|npm_config_registry)$/i;
 const PATH = (process.env.PATH ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"));
 
@@ -27,7 +30,7 @@ export type Variables = Readonly<Record<string, string>>;
 
 export interface Started {
   readonly child: ChildProcess;
-  /** Both streams so far. */
+  /** Returns the combined stdout and stderr so far. */
   output(): string;
   /** Resolves with stdout when all processes have closed it. Rejects with the output unless the exit code is 0. */
   readonly ended: Promise<string>;
@@ -37,7 +40,7 @@ export interface Started {
 export interface Folder {
   readonly path: string;
   write(name: string, content: string | Uint8Array): void;
-  /** Starts a line of the shell in a process group of its own, as a terminal does. */
+  /** Starts a shell command in its own process group, as a terminal does. */
   start(line: string, variables?: Variables): Started;
   run(line: string, variables?: Variables): Promise<string>;
 }

@@ -4,9 +4,9 @@ import { join } from "node:path";
 
 interface Syntax {
   readonly files: string;
-  /** A line without indentation that declares a public name, or members of one. */
+  /** Matches an unindented line that declares a public name or opens a block of its members. */
   readonly top: RegExp;
-  /** A public member, one level below such a line. */
+  /** Matches a public member, indented one level under a `top` line. */
   readonly member: RegExp;
 }
 
@@ -39,7 +39,11 @@ function namesIn(text: string, { top, member }: Syntax): string[] {
   });
 }
 
-/** @param root the folder of a checkout. That of an early release has no clients. */
+/**
+ * Returns each client's public names, omitting clients that don't exist, as in early releases.
+ *
+ * @param root The root directory of a checkout.
+ */
 export function clientNamesOf(root: string): Record<string, string[]> {
   const read = (pattern: string) =>
     globSync(`clients/${pattern}`, { cwd: root }).map((file) => readFileSync(join(root, file), "utf8"));

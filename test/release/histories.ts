@@ -1,4 +1,7 @@
-/** Keeps what the state machine of a release makes of its own random histories and of `scenes.ts`, for `old-logs.test.ts`. */
+/**
+ * Records how a release's state machine processes its own random histories and those in `scenes.ts`, for
+ * `old-logs.test.ts` to replay.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -17,7 +20,11 @@ import { SCENES } from "../state-machine/reference/scenes.ts";
 const RANDOM_HISTORIES = 60;
 const STEPS_MAX = 200;
 
-/** @param source a checkout of the commit */
+/**
+ * Records the histories for a release.
+ *
+ * @param source The path to a checkout of `commit`.
+ */
 export async function recordHistories(commit: string, source: string): Promise<void> {
   const load = (file: string) => import(pathToFileURL(join(source, "test/state-machine", file)).href);
   const { Machine, TABLES }: typeof import("../state-machine/machine.ts") = await load("machine.ts");
@@ -43,7 +50,7 @@ export async function recordHistories(commit: string, source: string): Promise<v
     .entries()) {
     const machine = new Machine();
     const newest = machine.v;
-    // Every third history is that of a deployment.
+    // Every third history simulates an upgrade halfway through.
     const upgrade_at = nth % 3 === 0 ? steps.length / 2 : 0;
     for (const [at, step] of steps.entries()) {
       machine.v = at < upgrade_at ? newest - 1 : newest;

@@ -1,4 +1,7 @@
-/** Programs written for a release keep working, and its replicas can follow this code during a deployment. */
+/**
+ * Checks backward compatibility: programs written for a release must keep working, and its replicas must be
+ * able to follow the current code during a deployment.
+ */
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { COMMITS, LISTED, recordedSurface } from "./releases.ts";
@@ -10,11 +13,14 @@ test("the last release is recorded", () => {
   expect(LISTED).toContain(COMMITS.at(-1));
 });
 
-test.each(LISTED)("nothing of release %s has vanished, and nothing new claims its rules", (commit) => {
-  expect(brokenPromises(recordedSurface(commit), today)).toEqual([]);
-});
+test.each(LISTED)(
+  "nothing from release %s has been removed, and no new feature uses its state machine version",
+  (commit) => {
+    expect(brokenPromises(recordedSurface(commit), today)).toEqual([]);
+  },
+);
 
-test("the comparison reports a lost name, a moved rule, and a new command with released rules", () => {
+test("the comparison detects a removed name, a changed rule version, and a new command with a released version", () => {
   const released = { rules: 10, since: { "rule old": 10 }, names: { flags: ["--a", "--b"] } };
   const since = { "rule old": 11, "command early": 10, "command fine": 11 };
   expect(brokenPromises(released, { rules: 11, since, names: { flags: ["--a", "--c"] } })).toEqual([

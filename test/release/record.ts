@@ -1,6 +1,7 @@
 /**
- * `npm run record-release -- COMMIT`: keeps all that later versions owe to a release, and adds it to `releases.json`, from which the
- * tests take their cases. Run it once for each release, before any behaviour changes. It needs git history.
+ * `npm run record-release -- COMMIT` records everything about a release that later versions must stay
+ * compatible with. It also adds the release to `releases.json`, which drives the tests. Run it once per
+ * release, before any behavior changes. It requires Git history.
  */
 import { mkdir, writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";

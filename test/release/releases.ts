@@ -1,4 +1,4 @@
-/** The releases, oldest first, and what `record.ts` has kept of them in this folder. */
+/** Lists the releases, oldest first, and reads the data that `record.ts` saved for them in this directory. */
 import { existsSync, readFileSync } from "node:fs";
 import { brotliDecompressSync } from "node:zlib";
 import { RULES_VERSION } from "../../src/state-machine/rules.ts";
@@ -10,7 +10,10 @@ export const RELEASES: readonly { readonly commit: string; readonly rules: numbe
 export const COMMITS = RELEASES.map(({ commit }) => commit);
 export const RELEASED_RULES = Math.max(...RELEASES.map(({ rules }) => rules));
 
-/** The last release with older rules than today's. An upgrade from it has to be finalized. */
+/**
+ * The latest release with an older state machine version than the current code. An upgrade from it must be
+ * finalized.
+ */
 export const BEFORE_FINALIZING = RELEASES.findLast(({ rules }) => rules < RULES_VERSION)?.commit ?? "";
 
 /** Release 0.7.0, the last one without stored tokens, backup reports and revived circuits. */
@@ -19,7 +22,10 @@ export const BEFORE_STORED_TOKENS = "62c52322";
 export const surfaceFile = (commit: string): URL => new URL(`${commit}/surface.json`, import.meta.url);
 export const documentFile = (commit: string): URL => new URL(`${commit}/openapi.json.br`, import.meta.url);
 
-/** The releases that have lists of names and an OpenAPI document. The first of them includes what earlier releases offer. */
+/**
+ * The releases with recorded public names and an OpenAPI document. The first one also covers everything that
+ * earlier releases offered.
+ */
 export const LISTED = COMMITS.filter((commit) => existsSync(surfaceFile(commit)));
 
 export function recordedSurface(commit: string): Surface {

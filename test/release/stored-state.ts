@@ -1,6 +1,6 @@
 /**
- * Keeps what a group of a release leaves when its process is killed, for the tests of upgrades: the replicas' databases, an export
- * of them, and the code of a replica. They are in `test/upgrade/COMMIT`, compressed.
+ * Records fixtures for the upgrade tests by populating a release's cluster and then killing it. The replicas'
+ * databases, an export, and the replica's code are stored compressed in `test/upgrade/COMMIT`.
  */
 import { readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -14,13 +14,17 @@ import { eventually } from "../cluster/harness.ts";
 import { startWorkerd } from "../support/workerd.ts";
 import { EVENTS, type Held, keep, OPERATIONS, VARIABLES } from "../upgrade/recorded.ts";
 
-/** @param source a checkout of the commit */
+/**
+ * Records the upgrade fixtures for a release.
+ *
+ * @param source The path to a checkout of `commit`.
+ */
 export async function recordStoredState(commit: string, source: string): Promise<void> {
   const workerd = await startWorkerd(VARIABLES, [], pathToFileURL(join(source, "src/worker.ts")));
   try {
     const held = await fill(workerd.url);
     let exported = "";
-    // A backoff that still ran would end as soon as a test opens the state.
+    // A pending backoff would expire, and change the state, as soon as a test opened it.
     await eventually("all backoffs have ended", async () => {
       exported = await (await fetch(`${workerd.url}/api/v1/cluster/export`)).text();
       return !exported.includes('"repeat_at"');
@@ -40,7 +44,7 @@ export async function recordStoredState(commit: string, source: string): Promise
   }
 }
 
-/** The class `Replica` alone. */
+/** Bundles only the `Replica` class. */
 async function replicaOf(tree: string): Promise<Uint8Array> {
   const { outputFiles } = await build({
     entryPoints: [join(tree, "src/replica/replica.ts")],
@@ -55,7 +59,10 @@ async function replicaOf(tree: string): Promise<Uint8Array> {
   return outputFiles[0]?.contents ?? new Uint8Array();
 }
 
-/** Something of every kind; some of it in checkpoints, the rest in the log alone. Gives a lease that is held at the end, and its proof. */
+/**
+ * Populates the cluster with every kind of record, some checkpointed and the rest only in the log. Returns a
+ * lease that is still held, with its proof.
+ */
 async function fill(url: string): Promise<Held> {
   const client = createClient({ url });
   const prover = createProver({ threads: 1 });
@@ -104,7 +111,10 @@ async function fill(url: string): Promise<Held> {
   }
 }
 
-/** Registered and paused circuits, required labels, and a task that waits after a machine's fault. */
+/**
+ * Adds records for state machine version 8: a registered and paused circuit, required labels, and a task that
+ * is waiting after a machine failure.
+ */
 async function fillByRules8(client: Client): Promise<void> {
   if (((await client.status()).versions?.rules ?? 1) < 8) return;
   const [name, worker_id, boot_id] = ["job", "small", "boot"];
@@ -131,7 +141,10 @@ async function fillByRules8(client: Client): Promise<void> {
   await client.circuits.pause(name);
 }
 
-/** A pipeline whose first step has failed on two workers, a prefetched task, a sealed one, and a number that a double cannot hold. */
+/**
+ * Adds records for state machine version 9: a pipeline whose first step failed on two workers, a prefetched
+ * task, a sealed task, and a number that a double can't represent.
+ */
 async function fillByRules9(client: Client): Promise<void> {
   if (((await client.status()).versions?.rules ?? 1) < 9) return;
   const [name, boot_id] = ["step", "boot"];
@@ -168,7 +181,10 @@ async function fillByRules9(client: Client): Promise<void> {
   await client.circuits.pause(name);
 }
 
-/** A worker that fails task after task, so that its later failures spend no attempts. */
+/**
+ * Adds records for state machine version 10: a worker that fails so many tasks in a row that its later
+ * failures don't count as attempts.
+ */
 async function fillByRules10(client: Client): Promise<void> {
   if (((await client.status()).versions?.rules ?? 1) < 10) return;
   const [name, worker_id, boot_id] = ["outage", "bad-image", "boot"];

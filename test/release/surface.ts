@@ -1,4 +1,4 @@
-/** The names that a checkout offers to programs, and the rules that each part of its state machine claims. */
+/** Extracts a checkout's public names, and the version in which each state machine feature was introduced. */
 import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -8,16 +8,20 @@ import { clientNamesOf } from "./client-names.ts";
 
 export interface Surface {
   readonly rules: number;
-  /** The version of the rules from which each rule, command, field and proof system exists. */
+  /** The state machine version that introduced each rule, command, field and proof system. */
   readonly since: Readonly<Record<string, number>>;
-  /** Sorted lists, by their kind. */
+  /** The public names, sorted and grouped by kind. */
   readonly names: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The least that a command needs for its `since` to be computed. */
+/** A minimal command, with just enough fields to compute its `since`. */
 const PLAIN_COMMAND = { task: {}, items: [], item: { type: "end" }, circuit: {} };
 
-/** @param root the folder of a checkout, with its packages */
+/**
+ * Extracts the public surface of a checkout.
+ *
+ * @param root The checkout's root directory. Its dependencies must be installed.
+ */
 export async function surfaceOf(root: string): Promise<Surface> {
   const load = (file: string) => import(pathToFileURL(join(root, file)).href);
   const { RULE, RULES_VERSION } = await load("src/state-machine/rules.ts");
@@ -63,7 +67,7 @@ export async function surfaceOf(root: string): Promise<Surface> {
   return { rules: RULES_VERSION, since: Object.fromEntries(since), names: Object.fromEntries(sorted) };
 }
 
-/** One line for each promise of `released` that `today` breaks. */
+/** Returns one message for each way in which `today` breaks compatibility with `released`. */
 export function brokenPromises(released: Surface, today: Surface): readonly string[] {
   const gone = Object.entries(released.names).flatMap(([kind, names]) =>
     names.filter((name) => !today.names[kind]?.includes(name)).map((name) => `${kind}: ${name} is gone`),

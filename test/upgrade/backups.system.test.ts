@@ -25,7 +25,7 @@ async function upgraded() {
   return { workerd, group };
 }
 
-test("what needs the newest rules waits until the upgrade is finalized, and a backup does not", async () => {
+test("new features are rejected until the upgrade is finalized, but backups work", async () => {
   const { workerd, group } = await upgraded();
   const [{ circuits, cluster }, folder] = [group.client, newFolder()];
   const cli = (...args: readonly string[]) => troika(...args, "--url", workerd.url);
@@ -52,7 +52,7 @@ test("what needs the newest rules waits until the upgrade is finalized, and a ba
   for (const _ of [1, 2]) expect((await cli("backup", folder)).errors).toBe("");
 });
 
-test("a retired circuit asks for finalizing, which cannot be undone, only if it can then be registered", async () => {
+test("re-registering a retired circuit suggests finalizing only if that would make it succeed", async () => {
   const { circuits, files } = (await upgraded()).group.client;
   const key = await files.upload(new Uint8Array(1));
   const put = (name: string, artifacts = {}) => circuits.put(name, { system: "external", artifacts });

@@ -1,6 +1,7 @@
 /**
- * A deployment as clients see it: the new router at once, then one replica after the other, each with the code of an older
- * commit until it is reset. The load's ledger says whether what was acknowledged is there, once.
+ * Tests a deployment from the clients' point of view. The router is upgraded first, and each replica runs an
+ * older commit until it is reset. The load generator checks that every acknowledged write is present exactly
+ * once.
  */
 import { expect, test } from "vitest";
 import { checkRunning } from "../../cli/deploy/running-versions.ts";
@@ -14,10 +15,10 @@ import { startLoad } from "../support/load/load.ts";
 import { differences } from "../support/records.ts";
 import { startOlder } from "./older-replicas.ts";
 
-/** Longer than a client waits between two attempts. */
+/** The delay between upgrades, which is longer than a client's retry backoff. */
 const BETWEEN_MS = 700;
 
-/** Where the replicas' newest checkpoints are, each place once. */
+/** Triggers a checkpoint, and returns the replicas' distinct checkpoint indexes. */
 async function checkpointsAt(url: string): Promise<readonly number[]> {
   const response = await fetch(`${url}/api/v1/cluster/checkpoint`, { method: "POST" });
   const { checkpoints } = (await response.json()) as {
@@ -59,10 +60,11 @@ test.each(COMMITS)("replicas of commit %s are upgraded one by one while clients 
     };
     const knows_names = RELEASES.some((one) => one.commit === commit && one.rules >= RULE.namesTasks);
     for (const name of REPLICAS) {
-      // While a replica knows no names, a name is dropped and its task accepted.
+      // Until all replicas support task names, the task is accepted but its name is dropped.
       expect(await named(name)).toBe(knows_names ? name : undefined);
       if (commit === "b79d78a") {
-        // After a reset, an election or a stall, the router cannot know the outcome. The 202 below shows that there was none.
+        // After a reset, an election or a stall, the router can't know the outcome. The 202 below confirms
+        // that the submission had no effect.
         const refusals = ["version-unknown", "commit-outcome-unknown"];
         let codes: readonly (string | number)[];
         do {

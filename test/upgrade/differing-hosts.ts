@@ -1,6 +1,7 @@
 /**
- * Hosts of 0.7.0 report neither their stores nor their settings. That is no reason for an alarm, or for a refusal. Up to 0.8.0, hosts don't
- * report their tokens either, so no command may claim to have revoked those.
+ * Tests clusters with mixed host versions. Hosts on 0.7.0 don't report their file store or settings, which
+ * must not cause warnings or errors. Hosts up to 0.8.0 don't report their tokens either, so no command may
+ * claim to have revoked those.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,7 +28,9 @@ async function buildRelease(commit: string): Promise<BuiltWorker> {
   };
 }
 
-test("a new host beside hosts of 0.7.0", { timeout: 240_000 }, async (context) => {
+test("an upgraded host works alongside 0.7.0 hosts without false warnings", {
+  timeout: 240_000,
+}, async (context) => {
   const { expect, onTestFinished } = context;
   const [released, current] = [await buildRelease("62c52322"), await buildForOperator()];
   const bucket = await startMemoryBucket();
@@ -63,7 +66,7 @@ test("a new host beside hosts of 0.7.0", { timeout: 240_000 }, async (context) =
   await operator.expectWhole(ALL);
 });
 
-test("tokens of hosts of 0.8.0 beside a new one, and after a rollback", {
+test("revoking a token reports unchecked 0.8.0 hosts, and a completed revocation survives a rollback", {
   timeout: 240_000,
 }, async (context) => {
   const { expect, onTestFinished } = context;

@@ -1,4 +1,7 @@
-/** Finalizing, with the real replicas of a release with older rules beside today's. */
+/**
+ * Tests finalizing an upgrade, mixing current replicas with real ones from a release with an older state
+ * machine version.
+ */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { remindOfFinalizing } from "../../cli/cluster/finalize-reminder.ts";
 import { AUTOMATIC_RULES, RULES_VERSION } from "../../src/state-machine/rules.ts";
@@ -44,7 +47,7 @@ const refusalBy = (name: string) => ({
   message: expect.stringMatching(new RegExp(`${name} runs an older release.*upgrade it`)),
 });
 
-test("a cluster keeps the old rules and can go back until every member has confirmed the new ones", async () => {
+test("a cluster keeps the old state machine version and can roll back until every member confirms the new one", async () => {
   const { cluster } = group.client;
   const leader = await group.leader();
   await expect(cluster.finalize()).rejects.toMatchObject(refusalBy(leader));

@@ -1,6 +1,7 @@
 /**
- * Three hosts are upgraded one after the other while clients write, as docs/hosts.md describes. They begin with the first commit
- * that runs on hosts; the stored format has changed since. `npm run trial -- host-upgrade` does the same under more load, and measures it.
+ * Upgrades three hosts one at a time while clients write, as docs/hosts.md describes. They start on the first
+ * commit that supported self-hosting, whose storage format has since changed. `npm run trial -- host-upgrade`
+ * benchmarks the same upgrade under heavier load.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -11,7 +12,7 @@ import { buildHostWorker, type Hosts, startHosts } from "../support/hosts.ts";
 import { rollingUpgrade } from "../support/rolling-upgrade.ts";
 import { unpackHostWorker } from "./recorded.ts";
 
-/** With the rules of its state machine. */
+/** The commits to upgrade from, each with its state machine version. */
 const OLDER = [["f673a3f", 4]] as const;
 /** A busy machine starts the six processes slowly. */
 const TEST_MS = 150_000;
@@ -26,7 +27,10 @@ test.each(OLDER)(
       const newer = await buildHostWorker(join(scratch, "newer"));
       cluster = await startHosts({ variables: { BENCH: "on" }, worker: older });
       const { client } = cluster.group;
-      /** The leader raises them with the next write when all replicas know them. */
+      /**
+       * Returns the state machine version. It writes first, because the leader raises the version on the next
+       * write once all replicas support it.
+       */
       const rules = async () => {
         await client.events.append({ Critical: { Noted: {} } });
         return (await client.status()).versions.rules;

@@ -1,4 +1,4 @@
-/** Today's router with the replicas of an older commit, which a test upgrades one by one. */
+/** Runs the current router with replicas from an older commit, which a test can upgrade one by one. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +10,12 @@ import { recorded } from "./recorded.ts";
 
 const UPGRADING = fileURLToPath(new URL("../support/upgrading-worker.ts", import.meta.url));
 
-/** @param newer A commit that the replicas run after their first upgrade. Their second one then brings today's code. */
+/**
+ * Starts a cluster whose replicas run `commit`.
+ *
+ * @param newer An intermediate commit for the replicas' first upgrade. A second upgrade then switches them to
+ *   the current code.
+ */
 export async function startOlder(
   commit: string,
   variables: Record<string, string> = {},

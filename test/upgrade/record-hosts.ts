@@ -1,6 +1,7 @@
 /**
- * `npx node test/upgrade/record-hosts.ts COMMIT`: keeps the Worker of that commit for hosts of one's own, for hosts.test.ts. In
- * `test/upgrade/COMMIT/host-worker`, compressed, and without the pages for browsers, which would be three quarters of it.
+ * `npx node test/upgrade/record-hosts.ts COMMIT` saves that commit's self-hosted Worker for
+ * hosts.system.test.ts. It is stored compressed in `test/upgrade/COMMIT/host-worker`, without the web pages,
+ * which would make up three quarters of its size.
  */
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";

@@ -1,4 +1,6 @@
-/** What `npm run record-release` and record-hosts.ts have kept of older commits. */
+/**
+ * Reads and writes the fixtures that `npm run record-release` and record-hosts.ts record from older commits.
+ */
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -8,7 +10,7 @@ import type { BuiltWorker } from "../support/hosts.ts";
 
 export const VARIABLES = {
   CLUSTER_ID: "recorded",
-  /** What was recorded may be older than a test may be that finds it. */
+  /** Retain data for ten years, so that the recorded data hasn't expired when a test opens it. */
   RETENTION_MS: String(3_650 * 86_400_000),
   LEASE_MS: "86400000",
 };
@@ -38,7 +40,7 @@ export function unpackStorage(commit: string, target: string): Promise<void> {
   return unpack(commit, "storage", target);
 }
 
-/** The Worker for hosts of one's own, without the pages for browsers. */
+/** Unpacks a commit's self-hosted Worker, which was recorded without its web pages. */
 export async function unpackHostWorker(commit: string, target: string): Promise<BuiltWorker> {
   await unpack(commit, "host-worker", target);
   return { directory: target, wasm: (await readdir(target)).filter((name) => name.endsWith(".wasm")) };

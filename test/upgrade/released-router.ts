@@ -1,6 +1,7 @@
 /**
- * `npm run trial -- released-tokens`: the router of the last release reads a file of today's `troika token`. It must refuse the tokens whose
- * rights it does not know, and accept the others. It needs git history. A checkout of the release can be the argument.
+ * `npm run trial -- released-tokens` gives a released router a token file written by the current
+ * `troika token`. The router must reject tokens whose permissions it doesn't understand, and accept the rest.
+ * It requires Git history, or a checkout of the release as its argument.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -28,7 +29,7 @@ function token(worker: URL, ...args: readonly string[]): string {
     .trim();
 }
 
-/** The requests that each of the released roles may not make. */
+/** Returns the combinations of released roles and routes that the given Worker rejects with 401 or 403. */
 async function refusals(worker: URL, TENANTS: string): Promise<readonly string[]> {
   const { routes }: { routes: readonly Route[] } = await import(
     new URL("router/routes/index.ts", released).href

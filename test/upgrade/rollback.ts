@@ -1,7 +1,8 @@
 /**
- * `npm run trial -- rollback`: three hosts and two pools of the last release are upgraded one at a time, go back, are upgraded
- * again and finalized, while a client submits tasks. Each runs its version's own command line, in a folder of its own. No task may fail or be
- * lost, and the replicas must have the same data after each pass. It needs git history and SeaweedFS (`WEED`).
+ * `npm run trial -- rollback` upgrades three hosts and two pools from the last release one at a time, rolls
+ * them back, upgrades them again and finalizes, all while a client submits tasks. Each process runs its
+ * version's CLI in its own directory. No task may fail or be lost, and the replicas must have the same data
+ * after each pass. It requires Git history and SeaweedFS (`WEED`).
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -22,7 +23,7 @@ import { freePort } from "../support/ports.ts";
 import { startS3 } from "../support/s3.ts";
 
 const PATIENCE_MS = 180_000;
-/** The tasks that must be completed after each restart. */
+/** How many tasks must complete after each restart. */
 const TASKS_PER_STEP = 8;
 const OPEN_TASKS = 4;
 
@@ -88,7 +89,7 @@ const allHealthy = () =>
     PATIENCE_MS,
   );
 
-/** Each pool has the token of its name. */
+/** The pool names, which also serve as their tokens. */
 const POOLS = ["gpu", "cpu"];
 function restartPool(name: string, checkout: string): Promise<void> {
   const run = ["/bin/sh", "-c", 'sleep 1; cp "$0/data" "$1"', "{files}", "{output}"];
@@ -104,7 +105,7 @@ function restartPool(name: string, checkout: string): Promise<void> {
 }
 
 let submitted = 0;
-/** The hash that the result of each completed task must have, if it is a file. */
+/** Maps each completed task to the expected hash of its result, if the result is a file. */
 const completed = new Map<string, string | undefined>();
 
 async function proveOne(): Promise<void> {

@@ -1,4 +1,4 @@
-/** What an operator sees between an upgrade from a release with older rules and its finalization. */
+/** Tests what an operator sees after upgrading to a newer state machine version, but before finalizing. */
 import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -38,7 +38,7 @@ afterAll(() => workerd.close());
 
 const cli = async (url: string, ...args: readonly string[]) => (await troika(...args, "--url", url)).output;
 
-/** Nothing is sent to Cloudflare. */
+/** Runs `deploy` with wrangler stubbed out, and returns its output. */
 function deployment(url: string): Promise<string> {
   vi.stubEnv("TROIKA_URL", url);
   const root = join(import.meta.dirname, "../..");
@@ -84,7 +84,7 @@ test.skipIf(browserMissing() !== undefined)("the dashboard reminds the operator"
   await page.getByText(REMINDER).first().waitFor();
 });
 
-test("`cluster finalize` says that there is no way back, can be repeated, and ends the reminders", async () => {
+test("`cluster finalize` warns that rollback is no longer possible, is idempotent, and stops the reminders", async () => {
   const { url, close } = await startUpgraded();
   onTestFinished(close);
   await expect.poll(() => cli(url, "cluster"), { timeout: 30_000 }).toContain(REMINDER);

@@ -35,7 +35,7 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
     return recordsOf(await (await fetch(`${workerd.url}/api/v1/cluster/export`)).text());
   }
 
-  test("has every event, operation, task and worker, and accepts writes, also after kill -9", async () => {
+  test("keeps every event, operation, task and worker, accepts writes, and survives kill -9", async () => {
     const before = recordsOf((await recorded(commit, "export.jsonl")).toString());
     // Newer code may add fields.
     expect(lasting(await everything())).toMatchObject(lasting(before));
@@ -58,8 +58,9 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
     expect(await everything()).toEqual(after);
   });
 
-  // Keys are kept for a day, so a client's repeat can only be tried at the time of the recording.
-  test("still recognises idempotency keys", async () => {
+  // Idempotency keys expire after a day, so we apply the retries directly to the state machine, with the
+  // recording's timestamp.
+  test("still recognizes idempotency keys", async () => {
     const directory = await mkdtemp(join(tmpdir(), "troika-upgrade-"));
     try {
       await unpackStorage(commit, directory);
@@ -91,13 +92,13 @@ describe.each(COMMITS)("the state of commit %s", (commit) => {
   });
 });
 
-/** Without the first line, which says when the export was made, and the last. */
+/** Parses an export's records, skipping the timestamped header line and the trailer. */
 function recordsOf(exported: string): readonly object[] {
   const lines = exported.split("\n").slice(1, -2);
   return lines.map((line) => JSON.parse(line) as object);
 }
 
-/** Without the history, whose minutes and hours expire as the recording grows older. */
+/** Filters out history records, whose per-minute and per-hour buckets expire as the recording ages. */
 function lasting(records: readonly object[]): readonly object[] {
   return records.filter((record) => !("type" in record && record.type === "history"));
 }

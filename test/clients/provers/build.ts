@@ -8,9 +8,10 @@ export type Language = (typeof LANGUAGES)[number];
 export const EXTENSIONS = { python: ".py", rust: ".rs", go: ".go" } as const;
 
 /**
- * Returns the command that runs each prover.
- * @param clients the folder `clients` of this checkout, or of a release
- * @param source the path of the three programs, without their extensions
+ * Builds a prover in each language, and returns the commands that run them.
+ *
+ * @param clients The `clients` directory of this checkout or of a release.
+ * @param source The path of the three source files, without the extension.
  */
 export async function buildProvers(
   folder: string,

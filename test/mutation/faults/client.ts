@@ -8,7 +8,10 @@ export const client: readonly Mutation[] = [
     file: "src/client/create.ts",
     before: 'append: (event, options) => create("/events", { event }, "log_index", options),',
     after: 'append: async (event, options) => json(await post("/events", { event }, "log_index", options)),',
-    killer: test("test/client/client.test.ts", "repeats %s under one key if the answer was lost"),
+    killer: test(
+      "test/client/client.test.ts",
+      "retries %s with the same idempotency key if the response was lost",
+    ),
   },
   {
     id: "cut-event-counts",
@@ -39,7 +42,7 @@ export const client: readonly Mutation[] = [
     file: "src/client/channel.ts",
     before: "if (!result.retryable || isUntrusted(result.cause)",
     after: "if ((!result.retryable && failures > 0) || isUntrusted(result.cause)",
-    killer: test("test/client/client.test.ts", "throws a definite %i %s at once"),
+    killer: test("test/client/client.test.ts", "throws a non-retryable %i %s immediately"),
   },
   {
     id: "hurries-overloaded",
@@ -63,7 +66,7 @@ export const client: readonly Mutation[] = [
     file: "src/client/answers.ts",
     before: "parsed(await response.text())",
     after: 'parsed(await response.text().catch(() => ""))',
-    killer: test("test/client/client.test.ts", "repeats a call whose response was cut off"),
+    killer: test("test/client/client.test.ts", "retries a call whose response was truncated"),
   },
   {
     id: "plain-http-silent",
@@ -86,7 +89,7 @@ export const client: readonly Mutation[] = [
       'const headers = { "idempotency-key": options.idempotency_key ?? { toString: () => crypto.randomUUID() } };\n    const created = await postJson<Body>(path, body, expects, options, { headers });',
     killer: test(
       "test/client/client.test.ts",
-      "repeats a call that creates something with the same idempotency key until it gets a response",
+      "retries a submission with the same idempotency key until it succeeds",
     ),
   },
   {
@@ -97,7 +100,7 @@ export const client: readonly Mutation[] = [
     after: "after = after ?? id;",
     killer: test(
       "test/client/events.test.ts",
-      "resumes after the last received id, also before the first event, and returns each event once",
+      "resumes from the last ID, even before the first event, and yields each event once",
     ),
   },
   {
@@ -117,7 +120,7 @@ export const client: readonly Mutation[] = [
       'after = Number((await page({ ...options, after, limit: 1 })).headers.get("x-raft-applied-index"));',
     killer: test(
       "test/client/events.test.ts",
-      "reads operations that the stream no longer has from the list, without gaps or repeats",
+      "falls back to the list for compacted operations, without gaps or duplicates",
     ),
   },
   {
@@ -128,7 +131,7 @@ export const client: readonly Mutation[] = [
     after: "if (operation === undefined) continue;",
     killer: test(
       "test/client/events.test.ts",
-      "reads operations that the stream no longer has from the list, without gaps or repeats",
+      "falls back to the list for compacted operations, without gaps or duplicates",
     ),
   },
   {
@@ -137,6 +140,6 @@ export const client: readonly Mutation[] = [
     file: "src/client/operations.ts",
     before: "if (answer.committed || wait !== undefined || Date.now() >= deadline) return answer;",
     after: 'if (answer.operation_id !== "") return answer;',
-    killer: test("test/client/events.test.ts", "is repeated with its id until it is committed"),
+    killer: test("test/client/events.test.ts", "is retried with the same ID until it is committed"),
   },
 ];

@@ -2,8 +2,8 @@
 import { type Mutation, test } from "../mutation.ts";
 
 const CLEAR = "test/drop-in/clear-inputs.test.ts";
-const LIE = test(CLEAR, "fullProve refuses a cluster that calls a private input public");
-const PROVE = test(CLEAR, "prove shows at most the public values of the key, and encrypts the witness");
+const LIE = test(CLEAR, "fullProve fails if the cluster claims that a private input is public");
+const PROVE = test(CLEAR, "prove reveals at most the key's public values, and encrypts the witness");
 
 export const dropIn: readonly Mutation[] = [
   {
@@ -36,7 +36,10 @@ export const dropIn: readonly Mutation[] = [
     file: "drop-in/clear-inputs.ts",
     before: "calculator.input_size === 1",
     after: "false",
-    killer: test(CLEAR, "fullProve refuses to show a circuit's only input, which an output can resemble"),
+    killer: test(
+      CLEAR,
+      "fullProve never reveals a circuit's only input, which could be confused with an output",
+    ),
   },
   {
     id: "drop-in-other-key",
@@ -44,7 +47,7 @@ export const dropIn: readonly Mutation[] = [
     file: "drop-in/clear-inputs.ts",
     before: "assertFits(calculator, key);",
     after: "",
-    killer: test(CLEAR, "fullProve refuses the key of another circuit, which has more public signals"),
+    killer: test(CLEAR, "fullProve rejects the key of another circuit with more public signals"),
   },
   {
     id: "drop-in-long-input",
@@ -52,7 +55,7 @@ export const dropIn: readonly Mutation[] = [
     file: "drop-in/clear-inputs.ts",
     before: "length !== count || index + length > key.public_count",
     after: "false",
-    killer: test(CLEAR, "fullProve shows no values beyond a public input's length"),
+    killer: test(CLEAR, "fullProve reveals no values beyond a public input's length"),
   },
   {
     id: "drop-in-return",
@@ -60,7 +63,7 @@ export const dropIn: readonly Mutation[] = [
     file: "drop-in/run-task.ts",
     before: "!Object.hasOwn(clear, name)",
     after: "false",
-    killer: test(CLEAR, "fullProve does not show a field called return"),
+    killer: test(CLEAR, "fullProve doesn't reveal a field named `return`"),
   },
   {
     id: "drop-in-all-inputs",
@@ -68,7 +71,7 @@ export const dropIn: readonly Mutation[] = [
     file: "drop-in/run-task.ts",
     before: "public: Object.keys(clear)",
     after: "public: Object.keys(input)",
-    killer: test(CLEAR, "fullProve shows the public inputs, and nothing else"),
+    killer: test(CLEAR, "fullProve reveals only the public inputs"),
   },
   {
     id: "drop-in-plain-file",

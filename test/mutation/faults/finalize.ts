@@ -8,7 +8,7 @@ const WAITS = test(
 );
 const BESIDE_OLDER = test(
   "test/upgrade/finalize.system.test.ts",
-  "a cluster keeps the old rules and can go back until every member has confirmed the new ones",
+  "a cluster keeps the old state machine version and can roll back until every member confirms the new one",
 );
 const unfinalized = (title: string) => test("test/upgrade/unfinalized.system.test.ts", title);
 const ADMISSION = "src/replica/leader/admission.ts";

@@ -10,7 +10,7 @@ export const firstDeployment: readonly Mutation[] = [
     file: "cli/deploy/deployed.ts",
     before: '!isFound && NO_SCRIPT.test(stderr ?? "")',
     after: "!isFound",
-    killer: test(GUARDS, "a refusal of the API is not taken for a missing script"),
+    killer: test(GUARDS, "an API error isn't mistaken for a missing script"),
   },
   {
     id: "first-deployment-over-cluster",
@@ -18,7 +18,7 @@ export const firstDeployment: readonly Mutation[] = [
     file: "cli/deploy/first-deployment.ts",
     before: "vars.DEPLOYMENT !== idOf(token)",
     after: "false",
-    killer: test(GUARDS, "a running cluster never gets a new operator in place of its tokens"),
+    killer: test(GUARDS, "a running cluster's tokens are never replaced with a new operator token"),
   },
   {
     id: "bucket-shared",
@@ -26,6 +26,6 @@ export const firstDeployment: readonly Mutation[] = [
     file: "cli/deploy/bucket.ts",
     before: "owner !== undefined && owner !== stemOf(script)",
     after: "false",
-    killer: test(GUARDS, "no Worker gets the bucket that was added for another one"),
+    killer: test(GUARDS, "a Worker is never bound to a bucket that was created for another Worker"),
   },
 ];
