@@ -84,7 +84,7 @@ export interface Configuration {
   readonly memory_mb: number;
   /** Size limit of a replica's database. */
   readonly storage_mb: number;
-  /** Where file contents are stored. If undefined, the file routes reject all requests. */
+  /** Where file contents are stored. If undefined, files can't be uploaded, listed or downloaded. */
   readonly file_store?: StoreSettings;
   readonly max_files: number;
   readonly file_storage_mb: number;

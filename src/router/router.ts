@@ -249,8 +249,8 @@ async function dispatch(
   } catch (error) {
     result = unexpected(error, request_id);
   }
-  // Every request under a stopped replica's path must fail, even if the router could serve it without that
-  // replica.
+  // Requests under a stopped replica's path must fail even if the router could serve them without that
+  // replica, unless the route opts out with `worksWhileStopped`.
   if (replica !== undefined && route.worksWhileStopped !== true && !cluster.ownAsked) {
     const alive = await cluster.observe(replica, "leadership");
     if (!alive.ok) result = alive.problem;

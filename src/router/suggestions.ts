@@ -25,7 +25,7 @@ export function similarPath(path: string, routes: readonly Route[]): string | un
     const typos = corrected.filter((segment, i) => segment !== given[i]).length;
     return { path: `${API_PREFIX.exec(route.path)?.[0]}/${corrected.join("/")}`, typos };
   });
-  // A guess like /tasks/ID/status asks for something that the resource itself includes.
+  // For a guessed path like /tasks/ID/status, suggest /tasks/ID, whose response probably includes that field.
   if (candidates.length === 0 && given.length === 3) return similarPath(`/${given[0]}/${given[1]}`, routes);
   return candidates.sort((a, b) => a.typos - b.typos)[0]?.path;
 }

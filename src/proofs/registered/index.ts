@@ -79,7 +79,7 @@ export function immutablePart(definition: CircuitDefinition): string {
     system: definition.system,
     ...systemOf(definition).identity(definition),
     artifacts: Object.fromEntries(artifacts),
-    // These two cannot change either, because routers cache a definition forever.
+    // These two flags are immutable too, because routers cache a definition indefinitely.
     ...(definition.sealed_only && { sealed_only: true }),
     ...(isWitnessOnly(definition) && { witness_only: true }),
   });

@@ -4,7 +4,10 @@ import { TASK_OPTIONS } from "../../api/task-options.ts";
 import { lettersOf, nearMiss } from "../../config/near-miss.ts";
 import { isObject } from "../../proofs/systems/circom/protocol.ts";
 
-/** The request fails anyway, so a shared prefix, as in `leafs` and `leaves`, is enough for a hint. */
+/**
+ * How many leading letters two names must share for a hint, as in `leafs` and `leaves`. A loose match is
+ * fine, because the request fails anyway.
+ */
 const PREFIX_LENGTH = 3;
 const FIELDS_CHECKED_MAX = 100;
 

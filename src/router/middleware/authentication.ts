@@ -120,8 +120,8 @@ function lookUp(hashes: Hashes, entries: readonly TokenEntry[], configuration: C
 }
 
 /**
- * Checks a request's token against local state only, without contacting a replica. Use it to choose limits,
- * and never to grant access.
+ * Checks a request's token against local state only, without contacting a replica. That state may be stale,
+ * so use the result to choose limits, and never to grant access.
  */
 export async function seemsAuthenticated(request: Request, configuration: Configuration): Promise<boolean> {
   const entries = await variableTokens(configuration);
@@ -210,9 +210,11 @@ class TokenCheck {
   }
 
   /**
-   * Handles a replica that served a stale read before we could load any replica's token table. Its table may
-   * have revoked the token, so we try to load it now. We also accept a report that it has no table, because a
-   * duplicate cluster that has stopped itself reports none but must still export its data.
+   * Rechecks the token when a replica served a stale read before we could load any token table. That
+   * replica's table may have revoked the token, so we try to load it now.
+   *
+   * A report that the replica has no table is also enough. A duplicate cluster that has stopped itself
+   * reports none, but must still be able to export its data.
    */
   async #checkAfterSilence(replica: string): Promise<Problem | undefined> {
     const { copy } = this.#questions;

@@ -72,7 +72,10 @@ function networkOf(address: string): string {
   return [...head, ...zeros, ...tail].slice(0, 4).join(":");
 }
 
-/** The network of the client, from the header that Cloudflare sets; undefined on a local machine. */
+/**
+ * Returns the client's network, from the header that Cloudflare sets. Returns undefined without that header,
+ * as is usual when self-hosted, and then no per-address limit applies.
+ */
 export function clientNetwork(request: Request): string | undefined {
   const address = request.headers.get("cf-connecting-ip");
   return address === null ? undefined : networkOf(address.trim());

@@ -112,7 +112,10 @@ async function changeTasks(
   return { ok: true, value: { changed, skipped } };
 }
 
-/** A 503 promises that the request had no effect, so a partial change needs another code. */
+/**
+ * Builds the error for a bulk action that failed partway. A 503 promises that the request had no effect, so
+ * we use a different code if any tasks were changed.
+ */
 function interrupted(failure: Problem, changed: number): Problem {
   if (changed === 0) return failure;
   const detail = `${changed} tasks were changed before the request failed: ${failure.detail}; send it again to change the rest`;

@@ -225,8 +225,8 @@ export const circuitRoutes: readonly Route[] = [
       } as const;
       let put = await propose(context, command, "circuit-put");
       if (!put.ok && put.problem.code === "circuit-exists") {
-        // A retired circuit's record no longer has its digest, so compare against the stored definition,
-        // which never changes.
+        // A retired circuit's record may no longer have its digest, so compare the immutable parts of the
+        // stored definition instead.
         const read = await context.cluster.read({ type: "circuit", name }, "linearizable");
         if (!read.ok) return read.problem;
         const before = read.value.result?.definition as typeof definition | undefined;

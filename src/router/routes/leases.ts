@@ -112,8 +112,9 @@ type Verification =
   | { readonly type: "problem"; readonly problem: Problem };
 
 /**
- * Converts a failed circuit lookup into an error for the worker. A retired circuit's definition is deleted
- * only after its last task has finished, so `circuit-retired` means that this task has finished too.
+ * Converts a failed circuit lookup into an error for the worker. `circuit-retired` means that the definition
+ * was deleted. Only older state machine versions do that, and only after the circuit's last task has
+ * finished, so this task must have finished too.
  */
 function unverifiable({ task_id, circuit }: Lease, failure: Problem): Problem {
   if (failure.code === "circuit-retired")

@@ -22,7 +22,7 @@ import { retentionOf } from "../retention.ts";
 import { createRoute, READ_HEADERS, READ_PROBLEMS, type Route, WRITE_PROBLEMS } from "../route.ts";
 import { command, outcomeOf, readHeaders, replayHeader, requestedWaitMs } from "./requests.ts";
 
-/** Computes `not_after`, the time after which committing the operation makes it fail. */
+/** Computes the operation's `not_after` deadline. The operation fails if it is committed later than that. */
 function expiryOf({ timestamp, ttl_ms }: z.output<typeof operationSubmission>) {
   if (timestamp === undefined || ttl_ms === undefined) return {};
   return { not_after: (typeof timestamp === "number" ? timestamp : Date.parse(timestamp)) + ttl_ms };

@@ -55,7 +55,8 @@ async function calldata(context: RequestContext, answer: Answer<TaskView>): Prom
   const { circuit, proof, public_inputs } = answer.result;
   const found = await circuitNamed(context, circuit);
   if (!found.ok && found.problem.code !== "circuit-retired") return found.problem;
-  // A retired circuit no longer has a key, but snarkjs proofs also specify their protocol and curve.
+  // Older state machine versions delete a retired circuit's key. In that case we fall back to the proof,
+  // because snarkjs proofs also specify their protocol and curve.
   const { protocol, curve } = ((found.ok ? found.value.verifying_key : proof) ?? {}) as Fields;
   const body =
     curveNamed(curve)?.name === "bn128"

@@ -109,8 +109,8 @@ export function checkKey(key: string, target: Target, public_words: number): voi
 }
 
 /**
- * Returns the files that `bb verify` needs for a proved task, keyed by bb's file names. `vk` is omitted for a
- * retired circuit, which no longer has a key.
+ * Returns the files that `bb verify` needs for a proved task, keyed by bb's file names. `vk` is omitted if
+ * the key is unavailable, as it can be for a circuit that an older release retired.
  */
 export function bbFiles(
   task: { readonly proof?: unknown; readonly public_inputs?: readonly unknown[] | undefined },
