@@ -179,7 +179,7 @@ export interface Records {
   keys(table: OrderedTable, after: string, limit: number): readonly string[];
   /**
    * Returns the records that the state machine loads at startup, in any order: `workers`, `circuits`,
-   * `members`, `tokens`, `commands`, and at least the open `tasks`.
+   * `members`, `addresses`, `tokens`, `commands`, and at least the open `tasks`.
    */
   live<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]>;
   /**

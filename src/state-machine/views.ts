@@ -319,7 +319,7 @@ export interface Wait {
   readonly parents?: readonly string[];
   /** When the wait ends, if it is time-based. */
   readonly until?: Instant;
-  /** The cause of the last failure, if it didn't count toward `max_attempts`. */
+  /** Set if the task's last attempt was a failure that didn't count toward `max_attempts`. */
   readonly fault?: Required<Pick<AttemptRecord, "worker_id" | "cause">> & Pick<AttemptRecord, "excused">;
   /**
    * How many times pool shutdowns have interrupted the task. Present only if that has moved it to the back of
@@ -494,7 +494,7 @@ export interface Backlog {
 
 /** Limits that the leader enforces before it appends commands. */
 export interface Limits extends Backlog {
-  /** If set, storage is full, and commands that create records are rejected with this message. */
+  /** If set, storage is full, and commands that add data are rejected with this message. */
   readonly full?: string | undefined;
 }
 

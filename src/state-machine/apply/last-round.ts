@@ -28,7 +28,10 @@ const ROUND_WORKERS_MAX = 512;
  * backlog can fail on an entire fleet, and we can't reject failure reports.
  */
 export const AVOIDANCE_BYTES_MAX = 16_000_000;
-/** This many last rounds may continue even above `AVOIDANCE_BYTES_MAX`, so that tasks still finish. */
+/**
+ * Up to this many tasks may stay in their last round even if `AVOIDANCE_BYTES_MAX` is exceeded, so that
+ * failing tasks still finish.
+ */
 const ROUNDS_MIN = 64;
 
 /**

@@ -21,7 +21,8 @@ export function recordFailureByRules8(state: State, before: TaskRecord, attempt:
   const worker = state.workers.get(attempt.worker_id);
   if (state.rules < RULE.pausesWorkers || worker === undefined || !spends(attempt)) return;
   const { failures = 0, paused_until = 0 } = worker;
-  // A task that failed before may itself be the cause. Leases from before the last pause were already counted.
+  // Don't count a task that has failed before, because it may be the cause. Also skip leases granted before
+  // the end of the last pause, which already accounts for them.
   if (before.attempts_spent > 0 || attempt.granted_at < paused_until) return;
   if (before.attempts.some(({ cause }) => cause !== undefined)) return;
   const next = { ...worker, failures: failures + 1 };

@@ -9,8 +9,8 @@ import { advised, startAdvice } from "./start-advice.ts";
 
 export interface Running {
   /**
-   * When the circuit's oldest running attempt started proving, or else when it was granted. Omitted if none
-   * is running.
+   * When the circuit's oldest running attempt started. For an attempt that hasn't reported the start of its
+   * proof, we use the grant time. Omitted if none is running.
    */
   readonly since?: Instant;
   /**
@@ -62,8 +62,8 @@ export class LeaseQueries {
   }
 
   /**
-   * Returns a lookup of each circuit's running proofs, valid only for the current query. Prefetched tasks
-   * don't count as running.
+   * Returns a lookup of each circuit's running proofs, valid only for the current query. A task that is
+   * waiting behind another proof doesn't count as running.
    */
   running(): (circuit: string) => Running {
     const oldest = new Map<string, Instant>();

@@ -37,8 +37,9 @@ interface Tasks {
 }
 
 /**
- * The worker that we assume for a circuit that has none. Tasks that need a label or key don't match it, so
- * they start only one machine, which reveals whether the fleet meets their requirements.
+ * A stand-in worker for circuits that have no workers. It doesn't match tasks that require a label or sealing
+ * key, so we request only one slot for all of those. The machine that starts then shows whether the fleet
+ * meets their requirements.
  */
 const PLAIN_POOL: Traited = { labels: {}, capabilities: ["files", PARENTS_CAPABILITY] };
 

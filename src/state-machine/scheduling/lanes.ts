@@ -36,14 +36,14 @@ export class Lanes<Entry> {
   bytes = 0;
   /** Number of tasks that require a label or a capability. */
   demanding = 0;
-  /** The lanes (queues of tasks), keyed by the labels and capabilities that their tasks need, and then by tenant. */
+  /** The lanes, keyed by their tasks' required labels and capabilities, and then by tenant. */
   readonly #lanes = new Map<string, Map<string, Lane<Entry>>>();
   /**
-   * A trie over the sorted requirements (labels and capabilities) of the queues, stored as the number of queues for each prefix. A search for a
-   * worker follows only the branches whose requirements that worker meets.
+   * A trie over the lanes' sorted requirements (labels and capabilities), stored as the number of lanes with
+   * each prefix. A search follows only the branches whose requirements the worker meets.
    */
   readonly #prefixes = new Tally();
-  /** The number of queues of each tenant. The order of the map's keys is the round-robin order of the tenants. */
+  /** The number of lanes per tenant. The map's key order is the tenants' round-robin order. */
   readonly #line: Map<string, number>;
   readonly #before: (a: Entry, b: Entry) => boolean;
 
@@ -77,8 +77,8 @@ export class Lanes<Entry> {
   }
 
   /**
-   * Returns the sets of required labels and capabilities that this worker meets, as keys of `#lanes`. The list can also contain prefixes of
-   * such keys, for which no queue exists.
+   * Returns the sets of requirements that this worker meets, as keys of `#lanes`. The list can also contain
+   * prefixes of those keys that have no lane.
    */
   metBy(worker: Traited): readonly string[] {
     if (this.demanding === 0) return NO_NEEDS;
@@ -88,7 +88,10 @@ export class Lanes<Entry> {
     return met;
   }
 
-  /** Counts a new task, and returns the queue for its requirements and tenant, which is created if necessary. The caller inserts the task. */
+  /**
+   * Counts a new task, and returns the lane for its requirements and tenant, creating it if necessary. The
+   * caller inserts the task.
+   */
   enter(needs: string, tenant: string): Lane<Entry> {
     let lane = this.lane(needs, tenant);
     if (lane === undefined) {

@@ -137,9 +137,9 @@ type BucketTable = "commands" | "ended" | "graph_steps" | "key_order" | "operati
 type EntryOf<T extends BucketTable> = RecordTypes[T] extends BucketRecord<infer Entry> ? Entry : never;
 
 /**
- * Stores the buckets as records of a table.
+ * Returns a store that keeps buckets as records in a table.
  *
- * @param first number of the first bucket, if several queues share a table
+ * @param first An offset for bucket numbers, so that several queues can share one table.
  */
 export function bucketsOf<T extends BucketTable>(
   records: Pick<Records, "get" | "put" | "delete">,

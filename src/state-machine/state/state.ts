@@ -467,7 +467,10 @@ export class State {
     return events;
   }
 
-  /** Number of records changed since the last `takeChanges`, which also writes the history and the counters. */
+  /**
+   * The number of records changed since the last `takeChanges`, excluding the history and counters that the
+   * next call will write.
+   */
   get changes(): number {
     return this.#changed.count;
   }

@@ -18,9 +18,12 @@ const FAILED_WORKER_BYTES = 100;
 /** The estimated memory for a parent's name and ID. */
 export const PARENT_BYTES = 150;
 
-/** The maximum total size of the tasks that one command changes. */
+/** A command stops changing more tasks once their estimated size reaches this budget. */
 export const CHANGED_STATEMENT_BYTES = 4_000_000;
-/** The maximum total size of all leased tasks, because every replica keeps their records in memory. */
+/**
+ * Limits the total `statementBytes` of leased tasks, because every replica keeps their records in memory.
+ * Once the limit is reached, tasks that would add to the total stay in the queue.
+ */
 export const LEASED_STATEMENT_BYTES = 8_000_000;
 
 /**

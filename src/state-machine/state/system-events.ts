@@ -1,4 +1,7 @@
-/** System events for changes of tasks and workers. They contain no secrets: no inputs, proofs or lease ids. */
+/**
+ * Builds the system events for task and worker changes. Events never contain secrets, such as inputs, proofs
+ * or lease IDs.
+ */
 import type { TaskRecord, WorkerRecord } from "../records.ts";
 import { RULE } from "../rules.ts";
 import { currentAttempt } from "./task-lifecycle.ts";

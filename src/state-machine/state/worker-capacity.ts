@@ -1,4 +1,7 @@
-/** Leases and free slots by worker, and the workers of each circuit, derived from the records. */
+/**
+ * Tracks each worker's leases and free slots, and which workers serve each circuit. All of this is derived
+ * from the records.
+ */
 
 import { type Instant, isFailing, LEASES_MAX, type WorkerRecord, type WorkerState } from "../records.ts";
 import type { Rivals } from "../scheduling/avoidance.ts";
@@ -220,8 +223,8 @@ export class WorkerCapacity {
 }
 
 /**
- * Tells whether a change of the worker leaves failed tasks unaffected. `capabilities` need no comparison, because a
- * registration replaces them together with `circuits` and `labels`.
+ * Whether a change to a worker has no effect on who may retry failed tasks. We don't need to compare
+ * `capabilities`, because a registration replaces them together with `circuits` and `labels`.
  */
 function isSameRival(before: WorkerRecord | undefined, after: WorkerRecord | undefined): boolean {
   if (before === undefined || after === undefined) return before === after;

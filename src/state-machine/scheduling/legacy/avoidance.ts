@@ -1,7 +1,7 @@
 /**
- * Decides which workers may take a task that failed under version 9 of the state machine's rules. Old logs need this code to replay. Workers
- * that have not failed the task go first, and then the others take turns. A worker that has restarted or delivered a proof since its failure
- * counts as one that has not failed.
+ * Decides which workers may take a task that failed under state machine version 9. This code is needed to
+ * replay old logs. Workers that haven't failed the task go first, and then the others take turns. A worker
+ * that has restarted or delivered a proof since its failure is treated as if it hadn't failed.
  */
 import type { Avoiding } from "../../record-store.ts";
 import type { Avoidance, FailedWorker, Instant, WorkerRecord } from "../../records.ts";
@@ -45,7 +45,10 @@ type StoredKey = readonly [
  */
 const LAST_PLACE = 2 * TURN.latest + 1;
 
-/** Whether all other workers go first for a task's last attempt: this worker used up an attempt, or is in a cooldown after a machine fault. */
+/**
+ * Whether this worker ranks behind the others for a task's last attempt, because it used up an attempt, ran
+ * out of memory, or is in a cooldown after a machine fault.
+ */
 function comesLast({ cause, rest_until }: FailedWorker): boolean {
   return cause === undefined || (cause === "machine" && rest_until !== undefined);
 }
