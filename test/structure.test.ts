@@ -1,4 +1,7 @@
-/** The direction of imports: from higher layers to lower ones, and never in a cycle. Type imports count. */
+/**
+ * Checks that imports point from higher layers to lower ones and never form a cycle. Type-only imports count
+ * too.
+ */
 import { globSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -6,7 +9,10 @@ import { expect, test } from "vitest";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
-/** Lowest first. A part imports only itself and lower layers, so parts of one layer do not know each other. */
+/**
+ * The layers, lowest first. A module may import only from itself and lower layers, so modules in the same
+ * layer are independent.
+ */
 const LAYERS = [
   ["src/raft", "src/state-machine", "src/proofs", "src/telemetry", "src/runtime"],
   ["src/config"],
@@ -21,7 +27,7 @@ const LAYERS = [
   ["bench"],
 ];
 
-/** The same rule holds among the folders and files of `src/replica`. */
+/** The layers within `src/replica`, lowest first. */
 const REPLICA_LAYERS = [
   ["limits.ts", "bootstrap.ts", "local-events.ts"],
   ["storage"],
@@ -37,7 +43,7 @@ const REPLICA_LAYERS = [
   ["replica.ts"],
 ];
 
-/** The same rule holds among the folders and files of `src/state-machine`. */
+/** The layers within `src/state-machine`, lowest first. */
 const STATE_MACHINE_LAYERS = [
   [
     "rules.ts",
@@ -63,7 +69,7 @@ const STATE_MACHINE_LAYERS = [
   ["index.ts"],
 ];
 
-/** The same rule holds among the folders and files of `cli`. */
+/** The layers within `cli`, lowest first. */
 const CLI_LAYERS = [
   ["terminal", "system", "worker"],
   ["host-settings", "disk-store", "project"],
@@ -79,7 +85,7 @@ const CLI_LAYERS = [
   ["main.ts"],
 ];
 
-/** The same rule holds among the directories and files of `worker-sim`. */
+/** The layers within `worker-sim`, lowest first. */
 const WORKER_SIM_LAYERS = [
   ["log.ts", "failures", "artifacts", "circuits", "poseidon.ts", "snarkjs.d.ts"],
   ["machine", "contract"],
@@ -90,7 +96,7 @@ const WORKER_SIM_LAYERS = [
   ["pool"],
 ];
 
-/** The same rule holds among the directories and files of `worker-sim/prover`. */
+/** The layers within `worker-sim/prover`, lowest first. */
 const PROVER_LAYERS = [
   ["files", "second-opinion.ts"],
   ["common"],
@@ -102,7 +108,7 @@ const PROVER_LAYERS = [
   ["thread-prover.ts", "memory-estimate.ts"],
 ];
 
-/** The same rule holds among the directories and files of `worker-sim/pool`. */
+/** The layers within `worker-sim/pool`, lowest first. */
 const POOL_LAYERS = [
   ["decisions.ts", "metrics.ts", "connection", "function-input.ts"],
   ["delivery", "configuration.ts"],
@@ -132,7 +138,7 @@ function againstDirection(imports: Imports, layers = LAYERS, part = partOf): rea
   );
 }
 
-/** Files of import cycles, and files that import them. */
+/** Returns the files that are part of an import cycle or depend on one. */
 function cyclic(imports: Imports): readonly string[] {
   const left = new Map(imports);
   for (let before = -1; before !== left.size; ) {
@@ -151,7 +157,7 @@ const imports: Imports = new Map(
   }),
 );
 
-test("the checks report what breaks the rules", () => {
+test("the checks detect layering violations and cycles", () => {
   const layered = new Map([
     ["src/router/a.ts", ["src/router/b/c.ts", "src/api/a.ts", "src/replica/a.ts", "cli/a.ts"]],
     ["src/other/a.ts", []],
@@ -180,7 +186,7 @@ test.each([
   ["worker-sim", WORKER_SIM_LAYERS],
   ["worker-sim/prover", PROVER_LAYERS],
   ["worker-sim/pool", POOL_LAYERS],
-])("the parts of %s import only lower parts", (folder, layers) => {
+])("modules in %s import only from lower layers", (folder, layers) => {
   const isInside = (file: string) => file.startsWith(`${folder}/`);
   const inside = new Map(
     [...imports].filter(([file]) => isInside(file)).map(([file, names]) => [file, names.filter(isInside)]),

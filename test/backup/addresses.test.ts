@@ -1,4 +1,6 @@
-/** `troika backup` with several addresses, where answers to other requests arrive while the export runs. */
+/**
+ * Tests `troika backup` with several addresses, when responses to other requests arrive during the export.
+ */
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
@@ -16,7 +18,7 @@ async function serve(listener: RequestListener): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test("a backup is accepted although the first address is silent and the third answers late", async () => {
+test("a backup succeeds when the first address hangs and the third responds late", async () => {
   const cluster = await startCluster();
   const folder = mkdtempSync(join(tmpdir(), "troika-backup-"));
   onTestFinished(async () => {

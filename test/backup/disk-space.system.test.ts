@@ -20,7 +20,7 @@ import {
 
 const MB = 1_000_000;
 
-test("a backup succeeds after a failed night has filled the disk", async (context) => {
+test("a backup succeeds after a failed run has filled the disk", async (context) => {
   const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const first = await addWork(client, "first");
   await cli("backup", folder);
@@ -32,7 +32,7 @@ test("a backup succeeds after a failed night has filled the disk", async (contex
   expect([backupsWith(folder, first).length, backupsWith(folder, second)]).toEqual([2, [folder]]);
 });
 
-test("old generations give way only if the new backup then fits, and a held one never does", async (context) => {
+test("old generations are evicted only if the new backup would then fit, and a set-aside backup is never evicted", async (context) => {
   const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
   const works = [];
@@ -55,7 +55,10 @@ test("old generations give way only if the new backup then fits, and a held one 
   expect(works.map((work) => backupsWith(folder, work).length)).toEqual([1, 0, 1, 1, 1]);
 });
 
-/** The disk has five backups, and no room for the sixth. It keeps the blocks of what is deleted until `release` is called. */
+/**
+ * Sets up a disk with five backups and no space for a sixth. Deleting files frees no space until `release` is
+ * called.
+ */
 async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
   const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
@@ -66,7 +69,8 @@ async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
     await deleteWork(client, work);
     works.push(work);
   }
-  // Like a snapshot, an open file keeps its blocks, and has no link that shows it.
+  // Open file descriptors simulate a file system snapshot: they pin the blocks without raising the link
+  // count.
   const snapshot = readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => openSync(join(entry.parentPath, entry.name), "r"));
@@ -78,7 +82,7 @@ async function withKeptBlocks(context: Parameters<typeof smallDisk>[0]) {
   return { folder, backUp, copies, release };
 }
 
-test("a backup waits for a disk that frees its room late", async (context) => {
+test("a backup waits for a disk that is slow to reclaim space", async (context) => {
   const { folder, backUp, copies, release } = await withKeptBlocks(context);
   const isDeleted = (name: string) =>
     name.includes("-awaits-") && readdirSync(join(folder, name)).length === 0;
@@ -91,7 +95,7 @@ test("a backup waits for a disk that frees its room late", async (context) => {
   expect(copies()).toEqual([0, 0, 1, 1, 1]);
 });
 
-test("a disk that keeps what is deleted costs one generation, until its room comes back", async (context) => {
+test("if deleting frees no space, only one generation is evicted until the space is reclaimed", async (context) => {
   const { folder, backUp, copies, release } = await withKeptBlocks(context);
   for (const _ of [1, 2, 3]) await expect(backUp(6)).rejects.toThrow("not enough disk space");
   expect(copies()).toEqual([0, 1, 1, 1, 1]);
@@ -102,7 +106,7 @@ test("a disk that keeps what is deleted costs one generation, until its room com
   expect(readdirSync(folder).filter((name) => name.startsWith(".incomplete"))).toEqual([]);
 });
 
-test("no generation gives way for a copy of the last backup that cannot fit", async (context) => {
+test("no generation is evicted for a copy of the previous backup that wouldn't fit anyway", async (context) => {
   const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const backUp = (day: number) => at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder));
   refuseHardLinks();
@@ -115,7 +119,7 @@ test("no generation gives way for a copy of the last backup that cannot fit", as
   expect(backupsWith(folder, deleted)).toHaveLength(1);
 });
 
-test("the only good backup does not give way while the newest one is damaged", async (context) => {
+test("the only intact backup isn't evicted while the newest one is damaged", async (context) => {
   const [folder, { cli, client }] = [smallDisk(context, 8 * MB), await newCluster()];
   const work = await addWork(client, "old", 4 * MB);
   await cli("backup", folder);

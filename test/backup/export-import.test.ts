@@ -1,4 +1,4 @@
-/** Backups by the command line, and what readers of operations see after a restore. */
+/** Tests `troika export` and `troika import`, and what readers of operations see after a restore. */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -38,7 +38,7 @@ beforeAll(async () => {
   await Promise.all([source, target, third].map(ready));
   backup = join(source.directory, "my backup.jsonl");
   for (const id of ["a", "b", "c"]) {
-    // More lines in all than one request of an import takes.
+    // In total, this produces more lines than fit in one import request.
     const items = Array.from({ length: 350 }, (_, nth) => ({
       circuit: "noop",
       input: { data: `${id}${nth}` },
@@ -52,14 +52,14 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([source, target, third].map((cluster) => cluster.stop())));
 
-test("only its owner can read an export, and one that fails leaves it alone", async () => {
+test("an export is readable only by its owner, and a failed export doesn't overwrite it", async () => {
   const before = [readFileSync(backup, "utf8"), readdirSync(source.directory)];
   await expect(troika("export", backup, "--url", `${source.url}/wrong`)).rejects.toThrow("The export failed");
   expect([readFileSync(backup, "utf8"), readdirSync(source.directory)]).toEqual(before);
   expect(statSync(backup).mode & 0o777).toBe(0o600);
 });
 
-test("of a file that is cut off or missing, nothing is imported", async () => {
+test("nothing is imported from a truncated or missing file", async () => {
   const file = `${backup}.cut`;
   await expect(troika("import", file, "--url", target.url)).rejects.toThrow("doesn't exist");
   writeFileSync(file, readFileSync(backup, "utf8").split("\n").slice(0, 20).join("\n"));
@@ -82,7 +82,7 @@ test("of a file that is cut off or missing, nothing is imported", async () => {
   expect((await target.json("/events")).body.count).toBe(0);
 });
 
-test("a cursor from before the export continues exactly, also in a reader that waits during the import", async () => {
+test("a cursor from before the export resumes at the right operation, even if its reader is waiting during the import", async () => {
   const waiting = read(target, "a", "d");
   const text = readFileSync(backup, "utf8");
   const half = text.slice(0, text.lastIndexOf('{"type":"operation"'));
@@ -102,7 +102,7 @@ test("a cursor from before the export continues exactly, also in a reader that w
   expect(continued).toEqual(["a b c d e", "c d e", "d e", "e"]);
 });
 
-test("all routes give an operation the same index, and an old position among system events is refused", async () => {
+test("all routes report the same index for an operation, and an old cursor into system events is rejected", async () => {
   const { operations } = createClient({ url: target.url });
   const { log_index } = await operations.put("f", OPERATION, { wait: 0 });
   const send = (id: string) =>
@@ -120,7 +120,7 @@ test("all routes give an operation the same index, and an old position among sys
   expect([status, body.detail]).toEqual([410, expect.stringContaining("continue with after=")]);
 });
 
-test("an import may have blank lines, and cursors survive a second one", async () => {
+test("an import accepts blank lines, and cursors survive a second restore", async () => {
   const text = await (await target.fetch("/api/v1/cluster/export")).text();
   const { status, body } = await third.post("/api/v1/cluster/import", `\n${text.replace("\n", "\n \r\n")}\n`);
   expect([status, body.done]).toEqual([200, true]);

@@ -103,7 +103,7 @@ test.each([
   ['{\n  "v": 1,\n  "urls": [\n    "https://queue', false],
   ['{\n  "v"', false],
   ["", false],
-])("whether a server.json with %j belongs to another program: %s", (text, is_foreign) => {
+])("hasForeignServerFile for a server.json containing %j returns %s", (text, is_foreign) => {
   const folder = newFolder();
   writeFileSync(put(folder, "server.json"), text);
   expect(hasForeignServerFile(folder)).toBe(is_foreign);
@@ -114,7 +114,7 @@ test.each([
   ["a generation that is no longer kept", "", "0"],
   ["a spare that would be reused", "generations/.spare", "7"],
   ["a spare that is deleted", "generations/.spare", "0"],
-])("files that someone saved at any depth of %s outlive it", async (_, spare, keep) => {
+])("a user's files are preserved at any depth inside %s", async (_, spare, keep) => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const backUp = (days: string) => at("2030-01-01T03:00Z", () => cli("backup", folder, "--keep", days));
   const work = await addWork(client, "erased");
@@ -161,7 +161,7 @@ test("a download doesn't replace a foreign entry that has the name of a file or 
   expect(foreignFilesIn(folder)).toHaveLength(2);
 });
 
-test("a first backup that was killed is recognized", async () => {
+test("the leftovers of a killed first backup aren't mistaken for foreign files", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const [early, late, work] = [newFolder(), newFolder(), await addWork(client, "saved")];
   for (const name of ["files", `.incomplete/${randomUUID()}`])

@@ -1,4 +1,7 @@
-/** A folder keeps earlier backups, and loses none that the cluster may need. */
+/**
+ * Tests that a backup directory retains earlier backups (generations), and never deletes one that the cluster
+ * may need.
+ */
 import fs, {
   cpSync,
   existsSync,
@@ -45,7 +48,7 @@ const refuseReports = () =>
     url.endsWith("/cluster/backups") ? new Response(null, { status: 403 }) : undefined,
   );
 
-test("a task that was deleted by mistake stays for a week, however often the job runs", async () => {
+test("an accidentally deleted task can be restored for a week, however often the job runs", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const [deleted, other] = [await addWork(client, "deleted"), await addWork(client, "other")];
   const backUp = (day: number, time = "03:00") => at(`2030-01-0${day}T${time}Z`, () => cli("backup", folder));
@@ -73,7 +76,7 @@ test("a task that was deleted by mistake stays for a week, however often the job
   expect([backupsWith(folder, deleted), datesIn(folder).length]).toEqual([[], 6]);
 });
 
-test("the folder remembers --keep, and one of an older release keeps one backup until then", async () => {
+test("the directory remembers --keep, and a directory from an older release keeps one backup until --keep is passed", async () => {
   const [{ cli }, folder] = [await newCluster(), newFolder()];
   const backUp = (day: number, ...flags: string[]) =>
     at(`2030-01-0${day}T03:00Z`, () => cli("backup", folder, ...flags));
@@ -90,7 +93,7 @@ test("the folder remembers --keep, and one of an older release keeps one backup 
   expect([datesIn(folder), existsSync(own)]).toEqual([[], true]);
 });
 
-test("a generation that reuses the links of an expired one has its own files, and no erased input stays", async () => {
+test("a generation that reuses an expired one's hard links contains the right files and no erased inputs", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const [erased, kept, cut] = [
     await addWork(client, "a"),
@@ -122,7 +125,7 @@ test("a generation that reuses the links of an expired one has its own files, an
   expect(placesOf(kept)).toHaveLength(1);
 });
 
-test("a clock that was ahead does not keep the real days out", async () => {
+test("backups dated in the future don't displace correctly dated ones", async () => {
   const [{ cli }, folder] = [await newCluster(), newFolder()];
   for (const date of ["2040-01-08", "2040-01-09", "2030-01-01", "2030-01-02", "2030-01-03", "2030-01-04"])
     await at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
@@ -130,7 +133,7 @@ test("a clock that was ahead does not keep the real days out", async () => {
 });
 
 test.each(["2030-01-02", "2020-01-09"])(
-  "a clock that is set back to %s pushes no generation out",
+  "setting the clock back to %s doesn't expire any generation early",
   async (date) => {
     const [{ cli }, folder] = [await newCluster(), newFolder()];
     const made: string[] = [];
@@ -145,7 +148,7 @@ test.each(["2030-01-02", "2020-01-09"])(
   },
 );
 
-test("a machine with a wrong date pushes no day out", async () => {
+test("a wrong date on the backup machine doesn't expire any generation early", async () => {
   const [{ cli }, folder] = [await newCluster(), newFolder()];
   for (const day of [1, 2, 3, 4])
     for (const year of [2030, 2030, 2040, 2030])
@@ -155,7 +158,7 @@ test("a machine with a wrong date pushes no day out", async () => {
   expect(datesIn(folder)).toEqual(["04T0300", "03T0300", "02T0300", "01T0300"]);
 });
 
-test("hosts whose clocks show different days do not push out the week", async () => {
+test("alternating between hosts with different dates doesn't expire any generation early", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const backUp = (date: string) => at(`${date}T03:00Z`, () => cli("backup", folder, "--keep", "3"));
   const deleted = await addWork(client, "deleted");
@@ -180,10 +183,11 @@ async function renameOnAdvice(where: "in the folder" | "elsewhere"): Promise<voi
   expect((await (await newCluster()).cli("import", folder)).errors).toContain(`${held} may contain data`);
 }
 
-test("an export that is renamed on our advice keeps its files", () => renameOnAdvice("in the folder"));
-test("so does one that is moved elsewhere", () => renameOnAdvice("elsewhere"));
+test("an export that is renamed as the error message suggests keeps its files", () =>
+  renameOnAdvice("in the folder"));
+test("an export that is moved out of the directory keeps its files", () => renameOnAdvice("elsewhere"));
 
-test("a folder that has only its generations left keeps the newest from another cluster's backups", async () => {
+test("if only generations remain in a directory, another cluster's backup sets the newest one aside", async () => {
   const [old, empty, folder] = [await newCluster(), await newCluster(), newFolder()];
   const work = await addWork(old.client, "only copy");
   for (const day of [1, 2, 3]) await at(`2030-01-0${day}T03:00Z`, () => old.cli("backup", folder));
@@ -196,7 +200,7 @@ test("a folder that has only its generations left keeps the newest from another 
   expect(backupsWith(folder, work)).toEqual([expect.stringMatching(/earlier-.*2030-01-02/)]);
 });
 
-test("an export that is put back after a failed night joins the files that await a person", async () => {
+test("an export that is moved back after a failed run is reunited with its set-aside files", async () => {
   const [old, restored, folder] = [await newCluster(), await newCluster(), newFolder()];
   await old.cli("backup", folder);
   const work = await addWork(old.client, "only copy");
@@ -215,7 +219,7 @@ test("an export that is put back after a failed night joins the files that await
   expect(backupsWith(folder, work)).toEqual([expect.stringContaining("earlier-")]);
 });
 
-test("a restored cluster goes on in the folder, and a backup that it has not imported stays", async () => {
+test("a restored cluster reuses the backup directory, and a newer backup that it didn't import is retained", async () => {
   const [old, first, second, folder] = [
     await newCluster(),
     await newCluster(),
@@ -265,7 +269,8 @@ async function setBack(writes: number, reports: boolean): Promise<void> {
   await host.kill();
   cpSync(directory, snapshot, { recursive: true });
   host = await runHost(directory);
-  // Without reports, the loss shows in the counts of tasks. With them, a lost circuit is enough.
+  // Without backup reports, the rollback is detected from the task counts. With them, losing a circuit is
+  // enough.
   await host.client.circuits.put("lost", { system: "external" });
   if (!reports) for (const seed of ["a", "b", "c"]) await addWork(host.client, seed);
   await backUp();
@@ -273,7 +278,7 @@ async function setBack(writes: number, reports: boolean): Promise<void> {
   rmSync(directory, { recursive: true });
   cpSync(snapshot, directory, { recursive: true });
   host = await runHost(directory);
-  // These writes leave no record behind, and neither does the task after them, once it is deleted.
+  // Advance the log without leaving new records: pausing creates none, and the task is deleted again.
   for (let nth = 0; nth < writes; nth++) await host.client.circuits.pause("range");
   if (!reports && writes > 0) await deleteWork(host.client, await addWork(host.client, "after"));
   await backUp();
@@ -284,11 +289,12 @@ async function setBack(writes: number, reports: boolean): Promise<void> {
   expect(backupsIn(folder).filter((path) => path.includes("earlier-"))).toHaveLength(1);
 }
 
-test("a server that is set back loses no backup while its log is shorter", () => setBack(0, false));
-test("nor when its log has caught up", () => setBack(30, true));
-test("nor when its log has caught up, and it takes no reports", () => setBack(30, false));
+test("a server's rollback loses no backup while its log is still shorter", () => setBack(0, false));
+test("a server's rollback loses no backup after its log has caught up", () => setBack(30, true));
+test("a server's rollback loses no backup after its log has caught up, even if it rejects backup reports", () =>
+  setBack(30, false));
 
-test("nor when the last export is damaged, and the night fails too", async () => {
+test("a server's rollback loses no backup when the last export is damaged and the next run fails", async () => {
   const [{ directory }, folder, snapshot] = [await initHost(), newFolder(), newFolder()];
   let host = await runHost(directory);
   const backUp = (day: number) =>
@@ -313,7 +319,7 @@ test("nor when the last export is damaged, and the night fails too", async () =>
 });
 
 test.each(["goes on", "is set back", "is founded anew"])(
-  "an older release renews the folder, and no lost data expires, if the cluster %s",
+  "no lost data expires after an older release has written to the directory (the cluster %s)",
   async (fate) => {
     const [{ cli, client }, folder, renewed] = [await newCluster(), newFolder(), newFolder()];
     if (fate === "is set back") await cli("backup", renewed);
@@ -321,7 +327,7 @@ test.each(["goes on", "is set back", "is founded anew"])(
     for (const _ of [1, 2]) await cli("backup", folder);
     const later = fate === "is founded anew" ? (await newCluster()).cli : cli;
     if (fate !== "is set back") await later("backup", renewed);
-    // Release 0.7.0 replaces these, and leaves the manifest.
+    // Release 0.7.0 replaces these two files, but doesn't update the manifest.
     for (const name of ["backup.jsonl", "founding.json"]) renameSync(join(renewed, name), join(folder, name));
     for (const _ of [1, 2]) await later("backup", folder, "--keep", "0");
     const held = backupsWith(folder, work).filter((path) => path !== folder);
@@ -329,13 +335,13 @@ test.each(["goes on", "is set back", "is founded anew"])(
   },
 );
 
-test("many folders of one cluster do not take each other's reports for a loss", async () => {
+test("backing up one cluster to many directories isn't mistaken for data loss", async () => {
   const { cli } = await newCluster();
   const folders = Array.from({ length: 18 }, newFolder);
   for (const folder of [...folders, ...folders]) expect((await cli("backup", folder)).errors).toBe("");
 });
 
-test("a share that can neither sync a folder nor link a file keeps generations", async () => {
+test("generations work on a network share without directory fsync or hard links", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const work = await addWork(client, "shared");
   const failure = (code: string) => Object.assign(new Error(code), { code, syscall: "share" });
@@ -364,7 +370,7 @@ test("a share that can neither sync a folder nor link a file keeps generations",
   expect(readdirSync(join(folder, "generations"))).toHaveLength(1);
 });
 
-test("a share that fails to write a generation stops the backup, and the last one stays", async () => {
+test("an I/O error while writing a generation aborts the backup and preserves the previous one", async () => {
   const [{ cli, client }, folder] = [await newCluster(), newFolder()];
   const work = await addWork(client, "only copy");
   await cli("backup", folder);
@@ -380,7 +386,7 @@ test("a share that fails to write a generation stops the backup, and the last on
   expect(backupsWith(folder, work)).toEqual([folder]);
 });
 
-test("the cluster knows its last backup, and a report changes nothing else", async () => {
+test("the cluster records its last backup, and the report changes no other state", async () => {
   vi.stubEnv("TROIKA_TOKEN", "root");
   onTestFinished(() => void vi.unstubAllEnvs());
   const [{ url, cli }, folder] = [await newCluster({ TROIKA_TOKENS }), newFolder()];

@@ -1,6 +1,7 @@
 /**
- * Random histories of work, deletions, backups, kills, full disks, cut copies and restores, on real hosts and a real small disk.
- * `FROM` and `TO` choose the seeds, and `STEPS` their length. A seed decides the steps, but not the moment of a kill.
+ * Runs random sequences of submissions, deletions, backups, kills, full disks, incomplete copies and
+ * restores, on real hosts and a small disk. `FROM` and `TO` set the range of seeds, and `STEPS` sets the
+ * length of each sequence. A seed determines the steps, but not the exact moment of a kill.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -43,7 +44,10 @@ class History {
   #tasks: readonly Task[] = [];
   #count = 0;
   #day = 0;
-  /** The tasks that each export must have, and the files that a command has named as missing. */
+  /**
+   * The tasks that each export must contain, by export ID. `#named` collects the warnings about missing
+   * files.
+   */
   readonly #saved = new Map<string, readonly Task[]>();
   #named = "";
   /** The exports whose data the cluster has lost. */
@@ -99,7 +103,7 @@ class History {
     await troika("backup", "--verify", this.#folder);
   }
 
-  /** Kills the command after some changes in `watched`. */
+  /** Runs a command, and kills it after a random number of changes in the `watched` directory. */
   async #killed(watched: string, ...args: readonly string[]): Promise<void> {
     const child = endsWithUs(
       spawn(process.execPath, [...LAUNCHER, ...args, "--url", this.#host.url], { stdio: "ignore" }),
@@ -124,7 +128,7 @@ class History {
     rmSync(filler);
   }
 
-  /** Returns a copy that lacks some entries, or the ends of some files. */
+  /** Returns a copy of the backup in which up to two random entries are deleted or truncated. */
   #cutCopy(backup: string): string {
     const copy = copyOf(backup);
     const entries = readdirSync(copy, { recursive: true, encoding: "utf8" }).filter((name) =>
@@ -156,7 +160,10 @@ class History {
         expect(await hashOfStored(client, file_id)).toBe(sha256);
   }
 
-  /** A host erases the input of a task that is proved. */
+  /**
+   * Returns the file that each task still needs. For a proved task that is the result, because the host
+   * erases the input.
+   */
   #needed(tasks: readonly Task[]): readonly StoredFile[] {
     return tasks.map((task) => task.result ?? task);
   }
@@ -224,7 +231,7 @@ const STEP_NAMES = [
 ] as const;
 
 test.for(seeds)(
-  "history %i has every task, proof and file of each backup, or has named it",
+  "history %i: every backup contains all its tasks, proofs and files, except those reported as missing",
   { timeout: 600_000 },
   async (seed, context) => {
     const [history, random] = [new History(seed, smallDisk(context, 64e6)), seeded(-seed)];

@@ -1,4 +1,4 @@
-/** An import that reports success is whole, and a later one can add what is missing. */
+/** Tests that a successful import is complete, and that a later import can add missing files. */
 import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import promises from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
@@ -27,7 +27,7 @@ import {
   newFolder,
 } from "./support.ts";
 
-/** The last file is large enough for a request of its own. */
+/** Backs up a new cluster with three tasks. The last task's file is large enough to need its own request. */
 async function backedUp() {
   const [old, folder] = [await newCluster(), newFolder()];
   const works = [
@@ -42,7 +42,7 @@ async function backedUp() {
 const removeFile = (folder: string, { file_id }: { readonly file_id: string }) =>
   rmSync(join(folder, "files", file_id), { recursive: true });
 
-test("a cut copy is refused before anything changes, a flag accepts it, and a repeat adds the files", async () => {
+test("an incomplete copy is rejected up front unless --accept-loss is passed, and a later import adds the missing files", async () => {
   const { folder, works } = await backedUp();
   const [[, missing, cut], copy, { cli, client, bucket }] = [works, copyOf(folder), await newCluster()];
   removeFile(copy, missing);
@@ -60,7 +60,7 @@ test("a cut copy is refused before anything changes, a flag accepts it, and a re
   for (const { file_id, sha256 } of works) expect(await hashOfStored(client, file_id)).toBe(sha256);
 });
 
-test("an export with one flipped bit is refused, wherever the bit is", async () => {
+test("an export with a flipped bit at any position is rejected", async () => {
   const [{ folder }, { cli, client }] = [await backedUp(), await newCluster()];
   const [file, text] = [join(folder, "backup.jsonl"), exportIn(folder)];
   const places = [text.indexOf('"seed":"a"') + 8, text.indexOf('"export_id"') + 14];
@@ -81,7 +81,7 @@ test.each([
   ["its first file", "/import/files", true],
   ["its first file, and loses none", "/import/files", false],
   ["its first line", "/import$", true],
-])("an import uses one backup or stops, if the folder is renewed before %s", async (_, route, deletes) => {
+])("an import never mixes two backups when the backup is replaced before %s", async (_, route, deletes) => {
   const { old, folder, works } = await backedUp();
   const { cli, client } = await newCluster();
   if (deletes) await deleteWork(old.client, works[2]);
@@ -104,7 +104,7 @@ test.each([
   for (const { file_id, sha256 } of items) expect(await hashOfStored(client, file_id)).toBe(sha256);
 });
 
-test("without a manifest, a short file stops the import, and a missing one is a warning", async () => {
+test("without a manifest, a truncated file aborts the import, and a missing file causes a warning", async () => {
   const [{ folder, works }, { cli, client }] = [await backedUp(), await newCluster()];
   const [file] = works;
   const copy = asOfOlderRelease(copyOf(folder));
@@ -116,7 +116,7 @@ test("without a manifest, a short file stops the import, and a missing one is a 
   expect(await hashOfStored(client, file.file_id)).toBe(file.sha256);
 });
 
-test("an import warns that it cannot check an export beside the manifest of another one", async () => {
+test("an import warns that it can't check an export if the manifest belongs to a different export", async () => {
   const [{ old, folder }, { cli }] = [await backedUp(), await newCluster()];
   const earlier = readFileSync(join(folder, "backup.manifest.json"));
   await old.cli("backup", folder);
@@ -124,7 +124,7 @@ test("an import warns that it cannot check an export beside the manifest of anot
   expect((await cli("import", folder)).errors).toContain("could not be checked");
 });
 
-test("--verify calls no folder whole that has no manifest, and says so if it has no backup", async () => {
+test("--verify reports a backup without a manifest as unchecked, and fails if there is no backup", async () => {
   const { old, folder } = await backedUp();
   const { output } = await troika("backup", "--verify", asOfOlderRelease(folder));
   expect(output).toMatch(/ is not fully checked: .* 3 of 3 files, .*no manifest/);
@@ -136,7 +136,7 @@ test("--verify calls no folder whole that has no manifest, and says so if it has
   await expect(old.cli("import", folder)).rejects.toThrow(`${folder} has no backup.jsonl`);
 });
 
-test("--verify calls no folder whole whose server.json is cut", async () => {
+test("--verify detects a truncated server.json", async () => {
   const { folder } = await backedUp();
   const [file, text] = [join(folder, "server.json"), JSON.stringify({ v: 1, urls: [] })];
   writeFileSync(file, text);
@@ -147,7 +147,7 @@ test("--verify calls no folder whole whose server.json is cut", async () => {
   }
 });
 
-test("--verify calls no folder whole whose server.json has a flipped bit, or is missing", async () => {
+test("--verify detects a corrupted or missing server.json", async () => {
   const { folder, old } = await backedUp();
   const file = join(folder, "server.json");
   const text = JSON.stringify(withHash({ v: 1, variables: { S3_SECRET_ACCESS_KEY: "secret" } }), null, 2);
@@ -161,7 +161,7 @@ test("--verify calls no folder whole whose server.json has a flipped bit, or is 
   await expect(troika("backup", "--verify", folder)).rejects.toThrow(/(is|are) damaged/);
 });
 
-test("the folders of all releases are imported", async () => {
+test("backups from every release can be imported", async () => {
   for (const { commit } of releases) {
     const [folder, { cli }] = [newFolder(), await newCluster()];
     mkdirSync(join(folder, "files"), { recursive: true });
@@ -170,7 +170,7 @@ test("the folders of all releases are imported", async () => {
   }
 }, 120_000);
 
-test("files that the cluster has lost or cannot read are named, and keep no other from being saved", async () => {
+test("a backup reports lost or unreadable files, and still saves the others", async () => {
   const [{ cli, client, bucket, keyOf }, folder] = [await newCluster(), newFolder()];
   const [lost, unreadable, good] = [
     await addWork(client, "a"),
@@ -191,7 +191,7 @@ test("files that the cluster has lost or cannot read are named, and keep no othe
   );
 });
 
-test("--files-only repairs lost and damaged files, changes no record, and brings no deleted file back", async () => {
+test("--files-only repairs lost and damaged files without changing records or restoring deleted files", async () => {
   const { old, folder, works } = await backedUp();
   const { cli, client, bucket, keyOf } = old;
   const [deleted, lost, damaged] = works;
@@ -218,7 +218,7 @@ test("--files-only repairs lost and damaged files, changes no record, and brings
   ]);
 });
 
-test("the cluster replaces a file only by bytes with the hash of its record", async () => {
+test("the cluster replaces a file only if the new content matches the recorded hash", async () => {
   const { old, works } = await backedUp();
   const [file] = works;
   const part = { file_id: file.file_id, part: old.keyOf(file).split("/")[2], file_sha256: file.sha256 };
@@ -228,7 +228,7 @@ test("the cluster replaces a file only by bytes with the hash of its record", as
   expect(await hashOfStored(old.client, file.file_id)).toBe(file.sha256);
 });
 
-test("a damaged copy is repaired in every generation, and a damaged export stops no backup", async () => {
+test("a damaged file is repaired in every generation, and a damaged export doesn't block the next backup", async () => {
   const { old, folder, works } = await backedUp();
   await old.cli("backup", folder, "--keep", "7");
   flipBit(firstPartIn(folder, works[0]));
@@ -264,7 +264,7 @@ test("a repair that is interrupted still reaches the generations", async () => {
   expect(backupsIn(folder).map((path) => intactFilesIn(path).length)).toEqual([3, 3]);
 });
 
-test("the parts that rclone has copied are synced with their folders", async () => {
+test("parts copied by rclone are fsynced, along with their directories", async () => {
   const { old, folder, works } = await backedUp();
   const { files } = await scanExport(linesIn(join(folder, "backup.jsonl")), "the export");
   const opened = vi.spyOn(promises, "open");
@@ -276,7 +276,7 @@ test("the parts that rclone has copied are synced with their folders", async () 
   );
 });
 
-test("an import names the tokens that it has brought back, unless the cluster ignores them", async () => {
+test("an import lists the tokens that it restored, unless authentication is off", async () => {
   const [{ folder }, { cli }] = [await backedUp(), await newCluster()];
   const [head, ...rest] = exportIn(asOfOlderRelease(folder))
     .trim()

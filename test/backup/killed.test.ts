@@ -1,4 +1,4 @@
-/** A backup becomes the newest by several renames, and a kill can fall between them. */
+/** Committing a backup takes several renames. These tests simulate a kill between two of them. */
 import { cpSync } from "node:fs";
 import promises from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
@@ -7,11 +7,11 @@ import { expect, test, vi } from "vitest";
 import { troika } from "../cli/in-process.ts";
 import { addWork, newCluster, newFolder } from "./support.ts";
 
-/** The lock and the lease end with their process. */
+/** Leaves out the lock and the lease, which don't outlive their process. */
 const filter = (path: string) => !path.includes("/.troika-backup");
 
 test.each(["backup.manifest.json", "founding.json"])(
-  "the next backup completes one that was killed before it had renewed %s",
+  "the next backup recovers from one that was killed before it replaced %s",
   async (name) => {
     const [{ cli, client, bucket, keyOf }, folder, killed] = [await newCluster(), newFolder(), newFolder()];
     await cli("backup", folder);

@@ -1,6 +1,7 @@
 /**
- * The shipped backup job, with the role `backup`, rclone and a real S3 server. The command line comes from the systemd unit, and the
- * settings from its file. systemd and Kubernetes themselves do not run here.
+ * Tests the backup job that we ship, using the `backup` role, rclone and a real S3 server. The command line
+ * is read from the systemd unit, and the settings from backup.env. Neither systemd nor Kubernetes actually
+ * runs.
  */
 import { execFile, spawnSync } from "node:child_process";
 import {
@@ -87,7 +88,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     rmSync(directory, { recursive: true });
   });
 
-  test("its backup is restored into a second cluster with its files, and that cluster's does not replace it", async () => {
+  test("the backup can be restored into a second cluster with its files, and that cluster can't overwrite it", async () => {
     const key = await client.files.upload(bytesOf("key", 200_000));
     const trace = await client.files.upload(bytesOf("trace", 70_000));
     const empty = await client.files.upload(new Uint8Array());
@@ -126,7 +127,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     },
   );
 
-  test("the last backup stays if a file is not copied", async () => {
+  test("the previous backup is preserved if a file isn't copied", async () => {
     const last = readFileSync(exported, "utf8");
     const { file_id } = await client.files.upload(bytesOf("new", 100));
     const lacks = `file ${file_id} was not copied.`;
@@ -137,7 +138,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     expect(readdirSync(folder).toSorted()).not.toContain(".incomplete");
   });
 
-  test("a deleted file leaves the backup, and one that the store has lost does not stop it", async () => {
+  test("a deleted file is removed from the backup, and a file that the store has lost doesn't fail the job", async () => {
     const secret = await client.files.upload(bytesOf("secret", 100));
     await job();
     expect(existsSync(join(folder, "files", secret.file_id))).toBe(true);
@@ -148,7 +149,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     expect(existsSync(join(folder, "files", secret.file_id))).toBe(false);
   });
 
-  test("an object that is cut in the store replaces no good copy", async () => {
+  test("a truncated object in the store doesn't overwrite an intact copy", async () => {
     const { file_id } = await client.files.upload(bytesOf("cut later", 100));
     await job();
     const good = partsIn(folder);
@@ -160,7 +161,7 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     expect((await troika(["backup", "--verify", folder])).stdout).not.toContain(file_id);
   });
 
-  describe("after all storages are lost", () => {
+  describe("after every replica has lost its storage", () => {
     let empty: Workerd;
     const backup = () => ({ text: readFileSync(exported, "utf8"), files: partsIn(folder) });
 
@@ -173,13 +174,13 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
     }, 120_000);
     afterAll(() => empty?.close());
 
-    test("the backup of the new founding does not replace the last one", async () => {
+    test("the recreated cluster doesn't overwrite the previous backup", async () => {
       const last = backup();
       await expect(job({ TROIKA_URL: empty.url })).rejects.toThrow(/was not replaced.* rename /);
       expect(backup()).toEqual(last);
     });
 
-    test("a last backup without a founding is kept with its files, once", async () => {
+    test("a previous backup without founding.json is set aside with its files, only once", async () => {
       const last = backup();
       expect(Object.keys(last.files).length).toBeGreaterThan(3);
       rmSync(join(folder, "founding.json"), { force: true });
@@ -190,13 +191,13 @@ describe.runIf(hasS3() && hasRclone)("the backup job", () => {
       expect(statSync(kept).mode & 0o077).toBe(0);
       expect((await job({ TROIKA_URL: empty.url })).stderr).not.toContain("set aside");
 
-      // The founding of the newer backup says nothing about one that is put back.
+      // The newer backup's founding.json doesn't apply to an old export that has been copied back.
       copyFileSync(join(kept, "backup.jsonl"), exported);
       expect((await job({ TROIKA_URL: empty.url })).stderr).toContain(kept);
       expect(partsIn(kept)).toEqual(last.files);
     });
 
-    test("a last backup without a founding is kept also if its log is longer, but not if it has another CLUSTER_ID", async () => {
+    test("a previous backup without founding.json is set aside even if its log is longer, but a different CLUSTER_ID is an error", async () => {
       const [head = "", ...lines] = backup().text.split("\n");
       const withHead = (fields: object): string =>
         [JSON.stringify({ ...JSON.parse(head), export_id: crypto.randomUUID(), ...fields }), ...lines].join(

@@ -1,4 +1,7 @@
-/** A backup of each kind of store restores into each other kind: a disk, a real S3 server and the emulated R2. */
+/**
+ * Tests backing up and restoring between every pair of file stores: the disk store, a real S3 server and
+ * emulated R2.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +13,7 @@ import { ready, startCluster } from "../cluster/harness.ts";
 import { bytesOf, hashOfStored } from "../files/support.ts";
 import { hasS3, startS3 } from "../support/s3.ts";
 
-/** Each ordered pair of kinds occurs once. */
+/** A sequence of stores in which every possible transition occurs once. */
 const ROUND_TRIP = ["disk", "s3", "r2", "disk", "r2", "s3", "disk"] as const;
 
 test.runIf(hasS3())(

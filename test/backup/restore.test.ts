@@ -1,4 +1,7 @@
-/** `troika backup` and `troika import FOLDER` through the API, on real clusters with a bucket that a test can disturb. */
+/**
+ * Tests `troika backup` and `troika import` through the API, using real clusters and a bucket with fault
+ * injection.
+ */
 import {
   cpSync,
   existsSync,
@@ -125,8 +128,8 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-describe("the import of a folder", () => {
-  test("restores data and files under their keys, and can be repeated", async () => {
+describe("importing a backup directory", () => {
+  test("restores the data and the files under their original keys, and is idempotent", async () => {
     const { cli, client, keys } = await emptyCluster();
     for (const _ of [1, 2])
       expect(await cli("import", backup)).toEqual({
@@ -147,7 +150,7 @@ describe("the import of a folder", () => {
     expect(keys()).toEqual([]);
   });
 
-  test("writes no file again after it has stopped", async () => {
+  test("doesn't upload files again when it resumes", async () => {
     const { cli, client, bucket } = await emptyCluster();
     await stopBeforeLines(cli);
     const written = requestsTo(bucket, "PUT");
@@ -155,7 +158,7 @@ describe("the import of a folder", () => {
     expect([written, await hashOfStored(client, key.file_id)]).toEqual([[], key.sha256]);
   });
 
-  test("can be abandoned after a client has used the cluster, which then takes no more of its files", async () => {
+  test("can be abandoned after a client has written to the cluster, which then rejects further imported files", async () => {
     const { cli, client, cluster, keys } = await emptyCluster();
     const own = await client.files.upload(bytesOf("own", 10));
     await stopBeforeLines(cli);
@@ -198,14 +201,14 @@ describe("the import of a folder", () => {
 });
 
 describe("a backup without --files-from", () => {
-  test("has the bucket's objects, which only its user can read", () => {
+  test("contains the bucket's objects, readable only by the owner", () => {
     for (const name of keysOf(backup, key, trace)) {
       expect(readFileSync(join(backup, name))).toEqual(old.bucket.objects.get(name));
       expect(statSync(join(backup, name)).mode & 0o077).toBe(0);
     }
   });
 
-  test("downloads only the files that it lacks", async () => {
+  test("downloads only missing or incomplete files", async () => {
     const copy = copyOfBackup();
     writeFileSync(join(copy, keysOf(copy, trace)[0] ?? ""), "cut");
     const added = await old.client.files.upload(bytesOf("added", 1_500));
@@ -226,7 +229,7 @@ describe("a backup without --files-from", () => {
     expect(existsSync(join(copy, "files", file_id))).toBe(false);
   });
 
-  test("keeps no file whose bytes the store has changed, and says so", async () => {
+  test("skips and reports a file that is corrupted in the store", async () => {
     const copy = copyOfBackup();
     const { file_id } = await old.client.files.upload(bytesOf("rots", 100));
     old.bucket.objects.get(old.keys().find((name) => name.includes(file_id)) ?? "")?.fill(0);

@@ -1,4 +1,7 @@
-/** Two machines back up into one folder. The other machine is a process with another host name; no real share is used. */
+/**
+ * Tests two machines backing up into the same directory. The second machine is simulated by a process with a
+ * different hostname, so no network share is involved.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, statSync } from "node:fs";
@@ -13,7 +16,10 @@ import { addWork, backupsIn, backupsWith, deleteWork, exportIn, newCluster, newF
 
 const WAIT = { timeout: 60_000 };
 
-/** Returns when the backup has made `call` for the first time with `word` in its first argument. That call blocks until `finish`. */
+/**
+ * Starts a backup as if on another machine, and resolves when it first invokes `call` with `word` in the
+ * first argument. That call blocks until the test calls `finish`.
+ */
 async function otherMachine(folder: string, url: string, call: string, word: string) {
   const preload = `
     import fs from "node:fs"; import os from "node:os"; import { syncBuiltinESMExports } from "node:module";
@@ -63,7 +69,7 @@ const signsOfLife = (folder: string): number =>
       .map((name) => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0),
   );
 
-test("a backup waits for that of another machine, however long it takes", async () => {
+test("a backup waits for another machine's backup, however long it takes", async () => {
   const [{ cli, client, url }, folder] = [await newCluster(), newFolder()];
   const first = await addWork(client, "first");
   const other = await otherMachine(folder, url, "fs.promises.rename", first.file_id);
@@ -96,24 +102,27 @@ test.each([
   ["before its export", "globalThis.fetch", "/cluster/export"],
   ["while it keeps the last backup", "fs.linkSync", "backup.jsonl"],
   ["as it makes its backup the newest", "fs.promises.rename", "backup.settings.json"],
-])("a machine that freezes %s loses the folder, and then changes nothing", async (_, call, word) => {
-  const [{ cli, client, url }, folder] = [await newCluster(), newFolder()];
-  const first = await addWork(client, "first");
-  await cli("backup", folder);
-  const other = await otherMachine(folder, url, call, word);
-  other.child.kill("SIGSTOP");
-  const second = await addWork(client, "second");
-  const [pass, before] = [fastClock(), readdirSync(folder).filter((name) => name.includes("lease"))];
-  const own = cli("backup", folder);
-  await vi.waitUntil(() => {
-    if (!readdirSync(folder).some((name) => before.includes(name))) return true;
-    pass(20_000);
-    return false;
-  }, WAIT);
-  await own;
-  await deleteWork(client, second);
-  const saved = backupsIn(folder).map(exportIn);
-  expect(await other.finish()).toEqual({ code: 1, errors: expect.stringContaining("has taken over") });
-  expect(backupsIn(folder).map(exportIn)).toEqual(saved);
-  expect([first, second].map((work) => backupsWith(folder, work).length)).toEqual([2, 1]);
-});
+])(
+  "a machine that freezes %s loses its lease on the directory, and changes nothing after it resumes",
+  async (_, call, word) => {
+    const [{ cli, client, url }, folder] = [await newCluster(), newFolder()];
+    const first = await addWork(client, "first");
+    await cli("backup", folder);
+    const other = await otherMachine(folder, url, call, word);
+    other.child.kill("SIGSTOP");
+    const second = await addWork(client, "second");
+    const [pass, before] = [fastClock(), readdirSync(folder).filter((name) => name.includes("lease"))];
+    const own = cli("backup", folder);
+    await vi.waitUntil(() => {
+      if (!readdirSync(folder).some((name) => before.includes(name))) return true;
+      pass(20_000);
+      return false;
+    }, WAIT);
+    await own;
+    await deleteWork(client, second);
+    const saved = backupsIn(folder).map(exportIn);
+    expect(await other.finish()).toEqual({ code: 1, errors: expect.stringContaining("has taken over") });
+    expect(backupsIn(folder).map(exportIn)).toEqual(saved);
+    expect([first, second].map((work) => backupsWith(folder, work).length)).toEqual([2, 1]);
+  },
+);

@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import type { TestContext } from "vitest";
 import { newFolder } from "./support.ts";
 
-/** Mounts a disk for this test, or skips the test. */
+/** Mounts a tmpfs of the given size for this test. Skips the test if mounting isn't permitted. */
 export function smallDisk(context: TestContext, bytes: number): string {
   const disk = newFolder();
   mkdirSync(disk);
@@ -14,7 +14,7 @@ export function smallDisk(context: TestContext, bytes: number): string {
   return disk;
 }
 
-/** Writes a file that leaves `free_bytes` of its disk. */
+/** Fills the disk by writing a file at `path`, leaving `free_bytes` available. */
 export function fillUp(path: string, free_bytes = 0): void {
   const { bavail, bsize } = statfsSync(dirname(path));
   writeFileSync(path, Buffer.alloc(Math.max(0, bavail * bsize - free_bytes)));

@@ -1,4 +1,4 @@
-/** Clusters and folders for the tests of backups. They know of a folder only what the manual says. */
+/** Helpers for the backup tests. They rely only on the documented layout of a backup directory. */
 import fs, {
   cpSync,
   existsSync,
@@ -82,7 +82,10 @@ export async function deleteWork({ tasks }: Client, { task_id }: Work): Promise<
   await tasks.delete(task_id);
 }
 
-/** Returns the folders with a backup, the newest first. */
+/**
+ * Lists the directories that contain a backup: the current one, its generations from newest to oldest, then
+ * any set aside.
+ */
 export function backupsIn(folder: string): readonly string[] {
   const below = (parent: string) =>
     (existsSync(parent) ? readdirSync(parent) : []).map((name) => join(parent, name));
@@ -96,7 +99,7 @@ export function backupsIn(folder: string): readonly string[] {
 
 export const exportIn = (folder: string): string => readFileSync(join(folder, "backup.jsonl"), "utf8");
 
-/** Returns the ids of the export's files that the folder has with the right hash. */
+/** Returns the IDs of the export's files that are present in the backup and have the right hash. */
 export function intactFilesIn(folder: string): readonly string[] {
   const lines = exportIn(folder)
     .trim()
@@ -130,7 +133,7 @@ export function flipBit(path: string, at = 0): void {
   writeFileSync(path, bytes);
 }
 
-/** Leaves what a release before manifests has written. */
+/** Strips a backup down to what releases wrote before manifests were introduced. */
 export function asOfOlderRelease(folder: string): string {
   for (const name of readdirSync(folder))
     if (!["backup.jsonl", "founding.json", "files"].includes(name))
@@ -138,7 +141,10 @@ export function asOfOlderRelease(folder: string): string {
   return folder;
 }
 
-/** Lets `handle` act before each request of this process, or answer it. */
+/**
+ * Calls `handle` before every `fetch`. If it returns a response, the request isn't sent. Returns a function
+ * that removes the hook.
+ */
 export function interceptRequests(
   handle: (url: string) => Promise<Response | undefined> | Response | undefined,
 ): () => void {
@@ -150,7 +156,7 @@ export function interceptRequests(
   return () => spy.mockRestore();
 }
 
-/** Until the test ends, no file system has hard links. */
+/** Simulates a file system without hard links for the rest of the test. */
 export function refuseHardLinks(): void {
   const spy = vi.spyOn(fs, "linkSync").mockImplementation(() => {
     throw Object.assign(new Error("EPERM"), { code: "EPERM", syscall: "link" });
@@ -162,7 +168,7 @@ export function refuseHardLinks(): void {
   });
 }
 
-/** Sets the clock of the cluster, as its answers show it to this process, while `action` runs. */
+/** Fakes the cluster's time while `action` runs, by changing how this process parses HTTP dates. */
 export async function at<Result>(time: string | number, action: () => Promise<Result>): Promise<Result> {
   const { parse } = Date;
   Date.parse = (text) => (text.endsWith(" GMT") ? new Date(time).getTime() : parse(text));

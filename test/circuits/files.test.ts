@@ -1,4 +1,4 @@
-/** What is read from a circuit's files without proving: keys, witnesses, and the names of the public signals. */
+/** Tests reading keys, witnesses and public signal names from a circuit's files, without proving. */
 import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,14 +24,16 @@ function written(content: string | Buffer): string {
   return join(folder, "file");
 }
 
-/** @param early hides the export that early versions of circom 2 lack */
+/**
+ * Loads a witness calculator. If `early` is set, it hides an export to imitate early versions of circom 2.
+ */
 async function calculatorOf(path: string, early = false): Promise<Calculator> {
   const code = readFileSync(path);
   if (early) code.write("_", code.indexOf("getInputSignalSize"));
   return (await loadCalculator(code)) ?? expect.unreachable();
 }
 
-test.each(SCHEMES)("key and witness of $protocol on $curve are those of snarkjs", async (scheme) => {
+test.each(SCHEMES)("the key and witness for $protocol on $curve match snarkjs", async (scheme) => {
   const { zkey, wasm } = circuitFiles("shapes", scheme);
   const { vk_alphabeta_12: _, ...verifying_key } = recorded("shapes", scheme).verifying_key;
   const { order, witness_size, calculate } = await calculatorOf(wasm);
@@ -43,7 +45,7 @@ test.each(SCHEMES)("key and witness of $protocol on $curve are those of snarkjs"
   expect(calculate(readSignals(CIRCUITS.shapes.input, "input"))).toEqual(file.data);
 });
 
-test("a zkey that is cut anywhere is refused, and a pointer of Git LFS is named", async () => {
+test("rejects a truncated zkey, and recognizes a Git LFS pointer", async () => {
   const zkey = readFileSync(circuitFiles("mul").zkey);
   for (const length of [0, 4, 12, 20, 28, 100, 1_000, zkey.length - 1]) {
     await expect(readProvingKey(written(zkey.subarray(0, length)))).rejects.toThrow(BadFile);
@@ -51,7 +53,7 @@ test("a zkey that is cut anywhere is refused, and a pointer of Git LFS is named"
   await expect(readProvingKey(written("version https://git-lfs"))).rejects.toThrow("git lfs pull");
 });
 
-test("a key that is gzipped, or one part of a chunked key, is named as such", async () => {
+test("recognizes a gzipped key and a single part of a chunked key", async () => {
   const zkey = readFileSync(circuitFiles("mul").zkey);
   await expect(readProvingKey(written(gzipSync(zkey)))).rejects.toThrow("gunzip");
   // The first section has four bytes, and the second is the header.
@@ -64,7 +66,7 @@ test("a key that is gzipped, or one part of a chunked key, is named as such", as
   }
 });
 
-test("a calculator of circom 2.0.0, which lacks getInputSize, must be compiled again", async () => {
+test("asks to recompile a calculator from circom 2.0.0, which has no getInputSize", async () => {
   const code = readFileSync(circuitFiles("mul").wasm);
   code.write("_", code.indexOf("getInputSize"));
   const error = await loadCalculator(code).catch((error: unknown) => error);
@@ -86,12 +88,15 @@ describe("the faster exponentiation", () => {
     }
   });
 
-  test.each([wasm, circuitFiles("mul", SCHEMES[1]).wasm])("is inserted into the code of circom", (path) => {
-    const code = readFileSync(path);
-    expect(withFastExponentiation(code).length).toBeGreaterThan(code.length);
-  });
+  test.each([wasm, circuitFiles("mul", SCHEMES[1]).wasm])(
+    "is patched into circom's generated code",
+    (path) => {
+      const code = readFileSync(path);
+      expect(withFastExponentiation(code).length).toBeGreaterThan(code.length);
+    },
+  );
 
-  test("leaves a function that differs in one instruction, and any other file, as it is", () => {
+  test("isn't applied to a function that differs by one instruction, or to any other file", () => {
     const code = readFileSync(wasm);
     const cut = code.subarray(0, 5_000);
     // These bytes compare the exponent's byte with 128.
@@ -102,7 +107,7 @@ describe("the faster exponentiation", () => {
   });
 });
 
-describe.each([false, true])("with a calculator of early circom 2: %s", async (early) => {
+describe.each([false, true])("witness calculator (early circom 2: %s)", async (early) => {
   const { wasm, sym } = circuitFiles("grid");
   const calculator = await calculatorOf(wasm, early);
   const symbols = readFileSync(sym, "utf8");
@@ -111,7 +116,7 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
     { name: "unused", count: 1, from: "input" },
   ];
 
-  test("names come from the beginning of a .sym file that no string could hold", async () => {
+  test("reads names from the start of a .sym file that is too large for a string", async () => {
     const file = written(`\uFEFF${symbols}${"9,-1,1,main.part.x\n".repeat(9)}`.replaceAll("\n", "\r\n"));
     truncateSync(file, 700_000_000);
     expect(await symbolSignals(file, 6, calculator)).toEqual([{ name: "o", count: 1 }, ...inputs]);
@@ -121,7 +126,7 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
     ["main.m[", "main.old[", "lists 3 of the 7 input values"],
     ["main.unused", "main.s", "the input s has a different position"],
     ["main.m[1][1]", "main.unused", "has a different position or length"],
-  ])("a .sym file in which %s is %s is refused", async (now, before, message) => {
+  ])("rejects a .sym file in which %s is replaced by %s", async (now, before, message) => {
     await expect(symbolSignals(written(symbols.replaceAll(now, before)), 6, calculator)).rejects.toThrow(
       message,
     );
@@ -140,11 +145,11 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
     ["o,m[4],s,typo", /o is not an input.*s is a private input.*typo is not an input/],
     ["unused,unused", /a name twice/],
     ["m[n]", /takes names like/],
-  ])("--public %s is refused", (list, message) => {
+  ])("rejects --public %s", (list, message) => {
     expect(() => listedSignals(list, 6, calculator)).toThrow(message);
   });
 
-  test("a .sym from before an input became public is refused", async () => {
+  test("rejects a stale .sym file from before an input became public", async () => {
     const stale = written(
       ["o", "other", "p", "s"].map((name, i) => `${i + 1},${i + 1},0,main.${name}\n`).join(""),
     );
@@ -153,7 +158,7 @@ describe.each([false, true])("with a calculator of early circom 2: %s", async (e
     ).rejects.toThrow("the input p is public");
   });
 
-  test("an unknown signal is named", () => {
+  test("reports an unknown signal by name", () => {
     const { gone, ...rest } = CIRCUITS.grid.input;
     for (const input of [
       { ...rest, typo: 1 },

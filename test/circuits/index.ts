@@ -50,7 +50,7 @@ export function circuitFiles(
   };
 }
 
-/** As snarkjs wrote them. */
+/** A verifying key, a proof and its public inputs, exactly as snarkjs wrote them. */
 export interface Recorded {
   readonly verifying_key: { protocol: string; curve: string; nPublic: number; [field: string]: unknown };
   readonly proof: Record<string, unknown>;
@@ -61,7 +61,10 @@ export function recorded(name: CircuitName, scheme: Scheme = GROTH16): Recorded 
   return JSON.parse(readFileSync(circuitFiles(name, scheme).recorded, "utf8"));
 }
 
-/** Inputs and outputs as users and provers write them. */
+/**
+ * Returns the path of a fixture in `cases/`, which contains inputs and outputs in the formats that users and
+ * provers write.
+ */
 export function caseFile(name: string): string {
   return fileURLToPath(new URL(`cases/${name}`, import.meta.url));
 }

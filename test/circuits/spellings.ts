@@ -1,8 +1,8 @@
-/** Random inputs for the test circuits, in all the ways in which circom lets people write them. */
+/** Generates random inputs for the test circuits, using every notation that circom accepts. */
 import { FIELD_ORDER } from "../../src/proofs/field.ts";
 import type { Random } from "../proofs/random.ts";
 
-/** A signal by its length, a bus, or a list of buses. */
+/** The shape of an input: the length of a plain signal, a bus, or an array of buses. */
 type Shape = number | Bus | readonly Bus[];
 interface Bus {
   readonly [field: string]: Shape;
@@ -39,7 +39,10 @@ function literal({ pick, below, bigBelow }: Random): unknown {
   return pick([...texts, n, -n, below(10), -1 - below(10), Number.MAX_SAFE_INTEGER, true, false]);
 }
 
-/** `flat` has the same literals with each bus as one list, because snarkjs takes no objects. */
+/**
+ * Generates a random input. `flat` contains the same literals with each bus flattened to an array, because
+ * snarkjs doesn't accept objects.
+ */
 export function spelledInput(
   inputs: Bus,
   random: Random,

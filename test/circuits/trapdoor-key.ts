@@ -1,5 +1,6 @@
-// Makes the Groth16 key of an `.r1cs` file from secrets that are written here, in seconds. Anyone can forge proofs for such a key.
-// Its form is that of `snarkjs groth16 setup`: each point is a known scalar times the generator (Groth 2016, section 3.2).
+// Generates a Groth16 key for an `.r1cs` file in seconds, using hard-coded secrets. Anyone can forge proofs
+// for such a key. The format matches `snarkjs groth16 setup`: each point is a known scalar times the
+// generator (Groth 2016, section 3.2).
 
 import { appendFileSync, closeSync, openSync, readSync, statSync, truncateSync, writeSync } from "node:fs";
 import { bn254 } from "@noble/curves/bn254.js";
@@ -49,7 +50,7 @@ function batcherOf(buckets: Buckets, size: number) {
   return { add, flush };
 }
 
-/** Returns the function that writes the generator times each scalar in the form of a key. */
+/** Returns a function that multiplies the generator by each scalar, and encodes the points in zkey format. */
 function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
   const size = 2 * degree * LIMBS;
   let [p, q] = [bn254.G1.Point.BASE, bn254.G2.Point.BASE];
@@ -92,7 +93,7 @@ function multiplier(degree: Degree): (scalars: readonly bigint[]) => Buffer {
   };
 }
 
-/** The values at TAU of the Lagrange polynomials of a domain: of every `step`-th one, from the `first`. */
+/** Evaluates every `step`-th Lagrange polynomial of a domain at TAU, starting at index `first`. */
 function lagrange(domain: number, first: number, step: number): bigint[] {
   const root = Fr.pow(5n, (Fr.ORDER - 1n) / BigInt(domain));
   const [powers, stride] = [[Fr.pow(root, BigInt(first))], Fr.pow(root, BigInt(step))];
@@ -173,7 +174,7 @@ export function fileOf(kind: "zkey" | "ptau" | "r1cs", sections: readonly Buffer
   return Buffer.concat([Buffer.from(kind), integers(1, sections.length), ...body]);
 }
 
-/** Appends a section of zeros that takes no room on the disk. It replaces the earlier section with its id. */
+/** Appends a sparse, zero-filled section, which overrides any earlier section with the same ID. */
 export function appendEmptySection(path: string, id: number, bytes: number): void {
   const [file, count] = [openSync(path, "r+"), Buffer.alloc(4)];
   readSync(file, count, 0, 4, 8);

@@ -2,7 +2,10 @@
 
 const WORD_DIGITS = 64;
 
-/** A decimal number is one word. Bytes are counted in words from their end, so a selector before them is one more. */
+/**
+ * Returns one variant of `value` per word, with that word changed. A decimal number is one word. Hex strings
+ * are split into 32-byte words from the end, so a leading selector counts as an extra word.
+ */
 export function withOneWordChanged(value: unknown): unknown[] {
   if (typeof value === "number") return [value + 1];
   if (typeof value === "string") {

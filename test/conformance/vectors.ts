@@ -1,4 +1,7 @@
-/** Finds proofs and keys in a folder by the shape of its files, as their projects publish them. */
+/**
+ * Discovers test vectors (proofs and keys) in a directory, by recognizing the formats that upstream projects
+ * publish.
+ */
 import { globSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { circuitDefinition, registeredVerifier } from "../../src/proofs/registered/index.ts";
@@ -22,7 +25,7 @@ export interface Vector {
   readonly output?: ProverOutput | undefined;
 }
 
-/** A binary file becomes "0x" and its bytes. */
+/** Reads a JSON file, or a binary file as a 0x-prefixed hex string. */
 function read(path: string): unknown {
   if (path.endsWith(".bin")) return `0x${readFileSync(path, "hex")}`;
   try {
@@ -38,7 +41,10 @@ function systemOfKey(key: Fields | string): string {
   return "Kzg" in key ? "gnark-plonk" : String(key.protocol ?? "groth16");
 }
 
-/** Published files of gnark do not say how their commitments were hashed. Without a hash that fits, the vector fails. */
+/**
+ * Finds the commitment hash under which the proof verifies, because gnark's published files don't record it.
+ * If none works, the vector fails.
+ */
 function fittingHash(definition: Fields, output: ProverOutput): string | undefined {
   return COMMITMENT_HASHES.find((commitment_hash) => {
     const verify = registeredVerifier(circuitDefinition.parse({ ...definition, commitment_hash }));
@@ -46,7 +52,10 @@ function fittingHash(definition: Fields, output: ProverOutput): string | undefin
   });
 }
 
-/** The name of a vector says if it must be refused. */
+/**
+ * Builds the vector for a circuit. Its name determines whether the key or the proof is expected to be
+ * rejected.
+ */
 function circuit(name: string, key: Fields | string, made?: Fields): Vector {
   const system = systemOfKey(key);
   const dialect = protocolNamed(system)?.dialect;
@@ -72,7 +81,7 @@ function program(name: string, made: Fields, expected: Outcome): Vector {
     image_id === undefined
       ? [{ system: "sp1", program_vkey, wrap }, (wrap === "plonk" ? plonkWrap : groth16Wrap).versions]
       : [{ system: "risc0", image_id }, risc0Versions];
-  // Only a version with a caution must be named.
+  // A version has to be listed explicitly only if it has a `caution`.
   const own = known.find(({ selector }) => String(made.seal ?? made.proof).startsWith(`0x${selector}`));
   const versions = own?.caution === undefined ? undefined : [own.version];
   return {
@@ -83,7 +92,10 @@ function program(name: string, made: Fields, expected: Outcome): Vector {
   };
 }
 
-/** A vector without an ABI counts as a program that returns all its public inputs. */
+/**
+ * Builds the vector for a Noir program. Without an ABI, we assume that the program returns all its public
+ * inputs.
+ */
 function noirProgram(name: string, made: Fields): Vector {
   const public_inputs = (made.public_inputs as readonly string[]).map((word) => BigInt(word).toString());
   const returned = { kind: "array", length: public_inputs.length, type: { kind: "field" } };
@@ -106,7 +118,7 @@ export function vectorsIn(root: string): {
   const files = globSync("**/*.{json,vkey,proof,bin}", { cwd: root }).sort();
   const unused = new Set(files);
   const beside = (file: string, part: RegExp): unknown => {
-    // A folder can have several vectors, as `a.vk.bin` and `b.vk.bin`.
+    // A directory can contain several vectors, such as `a.vk.bin` and `b.vk.bin`.
     const [stem = ""] = /^.*[._-](?=vk\.(?:bin|json)$)/.exec(basename(file)) ?? [];
     const found = files.find(
       (other) =>

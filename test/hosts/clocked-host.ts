@@ -1,4 +1,7 @@
-/** `troika serve` with a wall clock that a test sets, for Node and workerd alike. The machine's clock stays as it is. */
+/**
+ * Runs `troika serve` with a wall clock that the test controls, in both Node and workerd. The system clock is
+ * unaffected.
+ */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -9,7 +12,7 @@ const TROIKA = join(import.meta.dirname, "../../cli/troika.js");
 
 export const hasCompiler = process.platform === "linux" && spawnSync("cc", ["--version"]).status === 0;
 
-/** Returns the path of the library. */
+/** Compiles the LD_PRELOAD library that shifts the clock, and returns its path. */
 export function buildClockShift(directory: string): string {
   const library = join(directory, "clock-shift.so");
   execFileSync("cc", ["-shared", "-fPIC", join(import.meta.dirname, "clock-shift.c"), "-o", library]);

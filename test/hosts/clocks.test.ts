@@ -1,4 +1,4 @@
-/** Three hosts under `troika serve`, whose real wall clocks the test sets. */
+/** Tests wall clock jumps on three hosts running `troika serve`. */
 
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -14,7 +14,10 @@ import { freePort } from "../support/ports.ts";
 import { buildClockShift, ClockedHost, hasCompiler } from "./clocked-host.ts";
 
 const DAY_S = 86_400;
-/** A host whose clock goes back restarts its workerd. Without that, writes would pause for ten minutes or more. */
+/**
+ * How soon writes must resume. A host restarts workerd when its clock jumps back; otherwise writes would
+ * stall for ten minutes or more.
+ */
 const RESUME_MS = 30_000;
 
 describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
@@ -26,14 +29,14 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     return hosts.get(name) ?? expect.unreachable(`${name} is no host`);
   }
 
-  /** Makes another replica the leader than the one whose router the test uses. */
+  /** Moves leadership away from the host whose router the test uses, and returns the leader. */
   async function leaderElsewhere(): Promise<string> {
     await group.ready();
     while ((await group.leader()) === ENTRY) await group.client.cluster.transferLeadership();
     return group.leader();
   }
 
-  /** One request, which is not repeated. */
+  /** Sends a POST request without retries. */
   async function post(path: string, body: object): Promise<{ task_id: string }> {
     const init = { method: "POST", body: JSON.stringify(body), signal: AbortSignal.timeout(RESUME_MS) };
     const response = await fetch(group.url + path, init);
@@ -72,7 +75,7 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     for (const name of REPLICAS) {
       const own = machineOf(directory, name);
       const settings = readSettings(own);
-      // Only the hosts check each other's certificates, which are a few seconds old.
+      // Clients use plain HTTP, so only the hosts check certificates, which were issued a few seconds ago.
       const plain = { ...settings, public: settings.public.replace("https:", "http:") };
       await writeFile(join(own, "host.json"), JSON.stringify(plain));
       hosts.set(name, new ClockedHost(own, library));
@@ -90,7 +93,7 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     await rm(directory, { recursive: true });
   });
 
-  test("an idle leader that is eight days ahead deletes nothing, and deadlines work after the repair", async () => {
+  test("an idle leader whose clock is eight days ahead deletes nothing, and deadlines work once the clock is fixed", async () => {
     const { tasks } = group.client;
     const leader = host(await leaderElsewhere());
     const { task_id } = await submit(1);
@@ -112,16 +115,17 @@ describe.runIf(hasCompiler)("hosts whose clocks jump", () => {
     await write();
     follower.setClock(-600);
     await write();
-    // Its connections stay open, so only a timeout finds out.
+    // A frozen leader's connections stay open, so only a timeout can detect the failure.
     host(leader).signal("SIGSTOP");
     await writesResume().finally(() => host(leader).signal("SIGCONT"));
     follower.setClock(0);
   });
 
-  test("a new leader is elected after all three clocks went back, and the cluster says that its log is ahead", async () => {
+  test("a new leader is elected after all three clocks jump back, and the cluster warns that the log's time is ahead", async () => {
     const leader = await leaderElsewhere();
     await write();
-    // One clock was ten minutes back a moment ago. Its launcher polls, and would miss a step forward and back to the same offset.
+    // Use a different offset from the previous test. The launcher polls the clock, so it could miss a quick
+    // jump forward and back to the same offset.
     for (const name of REPLICAS) host(name).setClock(-1_200);
     await host(leader).kill();
     await writesResume();

@@ -1,4 +1,4 @@
-/** The dashboard's Cluster view where each replica has a host of its own. */
+/** Tests the dashboard's Cluster view when each replica runs on a separate host. */
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
     await cluster?.close();
   });
 
-  test("shows the version, the address and the certificate of each", async () => {
+  test("shows each host's version, address and certificate expiry", async () => {
     for (const [name, { directory, settings }] of cluster.hosts) {
       const row = page.getByRole("row", { name });
       const certificate = new X509Certificate(await readFile(join(directory, "tls", "host.pem")));
@@ -35,7 +35,7 @@ describe.skipIf(browserMissing() !== undefined)("the Cluster view of three hosts
     }
   });
 
-  test("stops the leader, shows who leads next, and starts it again", async () => {
+  test("stops the leader, shows its successor, and restarts the old leader", async () => {
     const stopped = await cluster.group.leader();
     await page.getByRole("button", { name: "Stop the leader" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Stop the leader" }).click();

@@ -1,6 +1,7 @@
 /**
- * Runs one cell of the table of failovers on three real hosts, and prints the broken promises as JSON. `failover.test.ts` starts it in a
- * network namespace of its own, so that the packets of its clients can be dropped too.
+ * Runs one cell of the failover matrix on three real hosts, and prints any violated guarantees as JSON.
+ * `failover.test.ts` starts this script in a separate network namespace, so that client packets can be
+ * dropped too.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +14,7 @@ import { dropPackets } from "../support/links.ts";
 export interface CellRun {
   readonly cell: Cell;
   readonly worker: BuiltWorker;
-  /** The path of the library that makes a storage hang. */
+  /** The path of the LD_PRELOAD library that makes storage I/O hang. */
   readonly library: string;
   /** The name of the namespace in which this process runs. */
   readonly namespace: string;

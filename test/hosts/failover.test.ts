@@ -1,6 +1,6 @@
 /**
- * Each state and each fault of the table of failovers (test/failover) on three real hosts, with the same bounds. A cut drops packets in
- * the network namespaces of the test.
+ * Runs every state and every fault of the failover matrix (test/failover) on three real hosts, with the same
+ * time limits. Partitions are created by dropping packets in the test's network namespaces.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -38,13 +38,13 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test("the cells have each state and each fault", () => {
+test("the selected cells cover every state and every fault", () => {
   expect(new Set(CELLS.map(({ state }) => state))).toEqual(new Set(DIMENSIONS.state));
   expect(new Set(CELLS.map(({ fault }) => fault))).toEqual(new Set(DIMENSIONS.fault));
 });
 
 test.for(CELLS.map((cell) => [titleOf(cell), cell] as const))(
-  "keeps every promise: %s",
+  "all guarantees hold: %s",
   { timeout: 240_000 },
   async ([, cell], { skip, onTestFinished, signal }) => {
     if (missing !== undefined) skip(missing);

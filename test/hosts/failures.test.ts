@@ -1,6 +1,7 @@
 /**
- * Three processes with a storage directory each: the leader's process is killed, frozen, cut off, or loses its directory under a light, mixed
- * load, and all guarantees of the contract hold. `npm run trial -- host-failures` repeats it under more load.
+ * Checks that all guarantees hold when the leader of three host processes is killed, frozen, partitioned or
+ * loses its storage under a light, mixed load. `npm run trial -- host-failures` does the same under a heavier
+ * load.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { eventually } from "../cluster/harness.ts";
@@ -8,12 +9,12 @@ import { type Host, type Hosts, startHosts } from "../support/hosts.ts";
 import { linksMissing } from "../support/links.ts";
 import { type Findings, startLoad } from "../support/load/load.ts";
 
-/** A busy machine takes its time, and how long the group takes is not the question here. */
+/** Generous, because the machine may be busy and these tests don't measure recovery time. */
 const TIMEOUT_MS = 30_000;
 
 let cluster: Hosts;
 beforeAll(async () => {
-  // Three processes on a busy machine miss more heartbeats than one.
+  // Use the slow `geo` profile, because separate processes on a busy machine miss more heartbeats.
   cluster = await startHosts({
     variables: { BENCH: "on", LEASE_MS: "3000", PROFILE: "geo" },
     links: linksMissing() === undefined,
@@ -33,7 +34,8 @@ async function survives(
   const load = await startLoad({ url, replicas, routerOf, name, writers: 2, readers: 1, pause_ms: 20 });
   let findings: Findings;
   try {
-    // Each writer repeats its tenth event at another host, and would wait there for long if that host is frozen just then.
+    // Each writer resends its tenth event through another host. Wait until that is over, or a frozen host
+    // could block the writer.
     await eventually("the load runs", async () => load.acknowledged.length > 25, TIMEOUT_MS);
     await failure(leader);
     const failed_at = performance.now();
@@ -50,12 +52,12 @@ async function survives(
     if (typeof count === "number") expect(count, what).toBeGreaterThan(0);
 }
 
-/** Followers that found out at once that the leader's process had ended. */
+/** Counts how often a follower has detected the leader's exit without waiting for a timeout. */
 function noticed(): number {
   return cluster.logs.filter((line) => line.includes("raft: leader is gone")).length;
 }
 
-test("the leader's process is killed, which the others notice at once, and started again", async () => {
+test("followers immediately detect a killed leader, which rejoins after a restart", async () => {
   const before = noticed();
   await survives(
     "kill",
@@ -65,7 +67,7 @@ test("the leader's process is killed, which the others notice at once, and start
   expect(noticed()).toBeGreaterThan(before);
 });
 
-test("the leader's process is frozen: its connections stay open, and nothing answers", async () => {
+test("the cluster survives a frozen leader whose connections stay open", async () => {
   const before = noticed();
   await survives(
     "freeze",
@@ -75,7 +77,9 @@ test("the leader's process is frozen: its connections stay open, and nothing ans
   expect(noticed()).toBe(before);
 });
 
-test("the leader's link is cut: its packets are lost, and clients still reach it", async ({ skip }) => {
+test("the cluster survives a leader that is partitioned from its peers but not from clients", async ({
+  skip,
+}) => {
   const missing = linksMissing();
   if (missing !== undefined) skip(missing);
   await survives(
@@ -85,7 +89,7 @@ test("the leader's link is cut: its packets are lost, and clients still reach it
   );
 });
 
-test("the leader loses its directory, and is replaced under its name", () =>
+test("a leader that loses its storage can be replaced under the same name", () =>
   survives(
     "lose",
     async (leader) => {

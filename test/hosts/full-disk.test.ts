@@ -28,7 +28,7 @@ async function write(host: number): Promise<boolean> {
   return response.ok;
 }
 
-test("a replica on a full disk says so once, seldom tries, and comes back when there is room", async (context) => {
+test("a replica on a full disk logs it once, backs off, and recovers when space is freed", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "troika-full-"));
   context.onTestFinished(() => rmSync(directory, { recursive: true }));
   const names = [1, 2, 3].flatMap((n) => ["--name", `coordinator-${n}=http://${ADDRESSES}.${n}:23943`]);
@@ -58,7 +58,7 @@ test("a replica on a full disk says so once, seldom tries, and comes back when t
 
   expect(() => writeFileSync(join(disk, "other"), Buffer.alloc(DISK_BYTES))).toThrow("ENOSPC");
   log.length = 0;
-  // The host's router goes on serving, and its requests must not start the replica either.
+  // The host's router keeps serving, and its requests must not restart the replica either.
   for (let n = 0; n < 40; n++) {
     await eventually("the write is accepted", () => write(n % 2 === 0 ? 1 : 3));
     await sleep(100);

@@ -1,4 +1,7 @@
-/** Random histories of an operator on real host processes. `FROM` and `TO` choose the seeds, and `STEPS` their length. */
+/**
+ * Runs random sequences of operator actions on real host processes. `FROM` and `TO` set the range of seeds,
+ * and `STEPS` sets the length of each sequence.
+ */
 import { rmSync } from "node:fs";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import type { BuiltWorker } from "../support/hosts.ts";
@@ -8,30 +11,36 @@ import { HistoryByHand } from "./history-by-hand.ts";
 import { InstalledHistory } from "./history-installed.ts";
 import { buildForOperator } from "./operator.ts";
 
-/** In CI, each kind grows a single server, and replaces it. */
+/**
+ * With these default seeds, which CI uses, each history adds hosts to a single server and replaces that
+ * server.
+ */
 const KINDS = [
   { kind: "installed", begin: InstalledHistory.begin, seed: "2", length: "3" },
   { kind: "manual", begin: HistoryByHand.begin, seed: "3", length: "4" },
 ];
 
-describe.skipIf(!hasS3())("no accepted task is lost, and a passed check keeps its promises", () => {
-  let worker: BuiltWorker;
-  let s3: S3Server;
-  beforeAll(async () => {
-    [worker, s3] = await Promise.all([buildForOperator(), startS3()]);
-  });
-  afterAll(async () => {
-    rmSync(worker.directory, { recursive: true });
-    await s3.stop();
-  });
-
-  for (const { kind, begin, seed: usual, length } of KINDS) {
-    const { FROM = usual, TO = FROM, STEPS = length } = process.env;
-    const seeds = Array.from({ length: Number(TO) - Number(FROM) + 1 }, (_, nth) => Number(FROM) + nth);
-    const timeout = 90_000 * (1 + Number(STEPS));
-    test.concurrent.for(seeds)(`${kind} history %i`, { timeout }, async (seed, context) => {
-      const [bucket, otherBucket] = [await s3.addBucket(`${kind}-${seed}`), s3.variables];
-      await runHistory(begin, { context, worker, seed, bucket, otherBucket }, Number(STEPS));
+describe.skipIf(!hasS3())(
+  "no accepted task is lost, and a cluster that passes --check meets its guarantees",
+  () => {
+    let worker: BuiltWorker;
+    let s3: S3Server;
+    beforeAll(async () => {
+      [worker, s3] = await Promise.all([buildForOperator(), startS3()]);
     });
-  }
-});
+    afterAll(async () => {
+      rmSync(worker.directory, { recursive: true });
+      await s3.stop();
+    });
+
+    for (const { kind, begin, seed: usual, length } of KINDS) {
+      const { FROM = usual, TO = FROM, STEPS = length } = process.env;
+      const seeds = Array.from({ length: Number(TO) - Number(FROM) + 1 }, (_, nth) => Number(FROM) + nth);
+      const timeout = 90_000 * (1 + Number(STEPS));
+      test.concurrent.for(seeds)(`${kind} history %i`, { timeout }, async (seed, context) => {
+        const [bucket, otherBucket] = [await s3.addBucket(`${kind}-${seed}`), s3.variables];
+        await runHistory(begin, { context, worker, seed, bucket, otherBucket }, Number(STEPS));
+      });
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** The steps of an operator who writes and copies the hosts' directories. At most one host lacks its storage at a time, so a majority always keeps it. */
+/**
+ * Random actions of an operator who writes and copies host directories manually. At most one host is without
+ * its storage at a time, so a quorum always has the data.
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type History, pickVictim, type Setting, type Step } from "./history.ts";
@@ -10,7 +13,7 @@ export class HistoryByHand implements History {
   members: readonly string[];
   readonly operator: Operator;
   readonly #setting: Setting;
-  /** The first directory of each host, and how often addresses had changed by then. */
+  /** Each host's original directory, and the number of address changes before it was saved. */
   readonly #old = new Map<string, { readonly use: (name: string) => void; readonly moves: number }>();
   #moves = 0;
 
@@ -113,7 +116,10 @@ export class HistoryByHand implements History {
     await operator.admit(others, name);
   }
 
-  /** Clients use the other hosts at once. The check fails, because one address has no cluster or a second one. */
+  /**
+   * Checks that the other hosts accept tasks immediately, and that `--check` fails because one address serves
+   * no cluster or a different one.
+   */
   async #goOnWith(others: readonly string[]): Promise<void> {
     const operator = this.operator;
     await Promise.all([

@@ -11,24 +11,27 @@ import { InstalledHosts, type Invitation } from "./installed-hosts.ts";
 import { ONE, Operator, THREE, TWO } from "./operator.ts";
 
 const ALL = [ONE, TWO, THREE];
-/** The manual promises that a revoked token ends within this time. */
+/** The documented time within which a revoked token stops working. */
 const REVOCATION = { timeout: 40_000 };
-/** An installation is interrupted after a program or a change of members that begins with one of these. */
+/** Prefixes of the commands and membership changes after which an installation may be interrupted. */
 const INTERRUPTIONS = ["sync", "systemctl restart", "add", "systemctl enable --now"] as const;
 
 export class InstalledHistory implements History {
   readonly operator: Operator;
   readonly #setting: Setting;
   readonly #hosts: InstalledHosts;
-  /** Invitations that were written ahead, for names that are no members yet. */
+  /** Invitations created in advance, for hosts that haven't joined yet. */
   readonly #waiting = new Map<string, Invitation>();
   /** The invitation with which each member has joined. */
   readonly #used = new Map<string, Invitation>();
-  /** Invitations that must bring no further machine in. */
+  /** Stale invitations, which must not let another machine join. */
   readonly #old: Invitation[] = [];
   /** The tokens that were revoked or belong to lost hosts, each with a description. */
   readonly #ended = new Map<string, string>();
-  /** This token is in the variables of all hosts and invitations, also after the cluster has revoked it. */
+  /**
+   * A token that remains in `TROIKA_TOKENS` on all hosts and in all invitations, even after the cluster has
+   * revoked it.
+   */
   #inVariable: string | undefined;
 
   private constructor(operator: Operator, setting: Setting) {
@@ -54,7 +57,7 @@ export class InstalledHistory implements History {
     return this.#hosts.names;
   }
 
-  /** The cluster goes on without any one of these hosts. */
+  /** The hosts that can fail, one at a time, without making the cluster unavailable. */
   get #spare(): readonly string[] {
     return this.members.length === 3 ? this.members : this.members.filter((name) => name !== ONE);
   }
@@ -91,7 +94,10 @@ export class InstalledHistory implements History {
     return (await fetch(`${this.operator.url(name)}/api/v1/tasks`, { method: "HEAD", headers })).status;
   }
 
-  /** A host that has just started may answer 503 first. */
+  /**
+   * Checks that the host rejects every token in `#ended`. A host that has just started may return 503 at
+   * first.
+   */
   async #expectRefusals(name: string): Promise<void> {
     const { expect } = this.operator;
     for (const [token, what] of this.#ended) {
@@ -113,7 +119,10 @@ export class InstalledHistory implements History {
       .sort();
   }
 
-  /** The installer must refuse. It must restart nothing, and leave the members as the host `at` knows them. */
+  /**
+   * Checks that `install` fails with `reason`, without restarting anything or changing the membership as seen
+   * by the host `at`.
+   */
   async #expectRefusal(machine: FolderMachine, at: string, install: Step, reason: RegExp): Promise<void> {
     const state = async () => [await this.#identities(at), [...machine.visible]];
     const before = await state();
@@ -126,7 +135,10 @@ export class InstalledHistory implements History {
     return this.#expectRefusal(machine, at, () => this.#hosts.accept(invitation, machine), reason);
   }
 
-  /** Returns the host's token of root if that outlives the host, as the first server's does. */
+  /**
+   * Simulates the loss of a host. Returns its root token if that remains valid afterward, as the first
+   * server's does.
+   */
   async #lose(name: string, keepsTokens = false): Promise<{ name: string; token: string } | undefined> {
     const root = readCredentials(this.#hosts.machine(name).paths.admin);
     const session = await createClient(root).session();
@@ -143,7 +155,10 @@ export class InstalledHistory implements History {
     return [...own, ...(this.#inVariable === undefined ? [] : [this.#inVariable])];
   }
 
-  /** Brings a new machine in. There are never two voters, also if the installer ends after any of its actions. */
+  /**
+   * Joins a new machine, and checks that there are never exactly two voters, wherever the installer is
+   * interrupted.
+   */
   async #join(first: Invitation): Promise<void> {
     const { operator, members } = this;
     const { random, note } = this.#setting;
@@ -229,7 +244,7 @@ export class InstalledHistory implements History {
       `${old === used ? "its own" : "an older one"} on another machine, while it ${isOff ? "is off" : "runs"}`,
     );
     if (isOff) await operator.stop(name);
-    // The hosts that an old invitation names may all be gone.
+    // All the hosts listed in an old invitation may be gone by now.
     await this.#expectNoEviction(
       old,
       at,
@@ -252,7 +267,7 @@ export class InstalledHistory implements History {
 
     await operator.stop(off);
     const revoking = operator.run("token", name, "--revoke", "--url", operator.url(this.#pick(others)));
-    // The stopped host's file could have another secret of this name.
+    // The stopped host's variables.json could contain another secret with the same name.
     await (inVariable ? operator.expect(revoking).rejects.toThrow(`Run this on ${off}`) : revoking);
     for (const at of others)
       await operator.expect.poll(() => this.#statusAt(at, token), REVOCATION).toBe(401);
@@ -292,7 +307,7 @@ export class InstalledHistory implements History {
     this.#setting.note(`from the backup of ${from}`);
     const [saved, machine] = [hosts.machine(from), hosts.newMachine()];
     await saved.run("systemctl", "restart", BACKUP_UNIT);
-    // A backup has the tokens of the host that has made it.
+    // A backup includes the tokens of the host that created it.
     for (const name of this.members) await this.#lose(name, name === from);
     cpSync(saved.disk, machine.disk, { recursive: true });
     await hosts.install(machine, { restore: machine.disk, reuseBucket: true, backupTo: machine.disk });

@@ -1,4 +1,7 @@
-/** A random history of an operator, and what a cluster that passes `--check` promises after each step. */
+/**
+ * Runs a random sequence of operator actions (a "history"). After each step, it checks the guarantees of a
+ * cluster that passes `--check`.
+ */
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,22 +19,25 @@ type Variables = Readonly<Record<string, string>>;
 export interface Setting {
   readonly context: TestContext;
   readonly worker: BuiltWorker;
-  /** It decides the operator's steps, but not the timing of the processes. */
+  /** Determines the operator's steps, but not the timing of the processes. */
   readonly random: Random;
-  /** The variables of this history's bucket, and of one that is not the cluster's. */
+  /**
+   * The settings for this history's bucket. `otherBucket` points to a bucket that doesn't belong to the
+   * cluster.
+   */
   readonly bucket: Variables;
   readonly otherBucket: Variables;
   /** Adds a detail of the current step to the transcript. */
   readonly note: (detail: string) => void;
 }
 
-/** A method of the history. */
+/** One operator action, implemented as a method of the `History`. */
 export type Step = () => Promise<void>;
 
 export interface History {
   readonly operator: Operator;
   readonly members: readonly string[];
-  /** The steps that are possible now. One that is named twice is twice as likely. */
+  /** Returns the steps that are currently possible. Listing a step twice makes it twice as likely. */
   steps(): readonly [Step, ...Step[]];
   /** The tokens in use, other than the operator's. */
   secrets?(): readonly string[];
@@ -39,7 +45,7 @@ export interface History {
   check?(): Promise<void>;
 }
 
-/** The first host is chosen more often, because only it can found a cluster. */
+/** Picks a random host, favoring the first because only that one can bootstrap a cluster. */
 export function pickVictim(
   { random, note }: Setting,
   members: readonly string[],
@@ -54,7 +60,7 @@ const PASSES = "passes";
 
 class Checks {
   readonly #history: History;
-  /** The text in each file of an accepted task. */
+  /** The contents of the accepted tasks' files, by file ID. */
   readonly #files = new Map<string, string>();
   /** Every address at which a host has served clients. */
   readonly #urls = new Set<string>();
@@ -64,7 +70,7 @@ class Checks {
     this.#history = history;
   }
 
-  /** Each of these hosts takes a task with a file, and serves the files of all tasks. */
+  /** Checks that each of these hosts accepts a task with a file, and can serve every task's files. */
   async files(names: readonly string[]): Promise<void> {
     const { operator } = this.#history;
     for (const name of names) {
@@ -80,7 +86,10 @@ class Checks {
     }
   }
 
-  /** Only members act for the cluster, each of them lists every token that works, and a revoked token ends at every address. */
+  /**
+   * Checks that only members serve requests, that each lists every valid token, and that a revoked token is
+   * rejected at every address.
+   */
   async access(random: Random): Promise<void> {
     const { operator, members } = this.#history;
     const { expect } = operator;
@@ -144,7 +153,10 @@ class Checks {
     return host;
   }
 
-  /** With three or more voters, the others go on without this host, and have lost nothing. */
+  /**
+   * Checks that the cluster keeps working and loses nothing while this host is down. Does nothing with fewer
+   * than three members.
+   */
   async loss(name: string): Promise<void> {
     const { operator, members } = this.#history;
     if (members.length < 3) return;
@@ -156,7 +168,10 @@ class Checks {
     await operator.untilChecked(members);
   }
 
-  /** Restarts a host with another bucket or without one. The check must fail then, or keep its promise. */
+  /**
+   * Restarts a host with the wrong bucket or none. Either `--check` must fail, or all files must still be
+   * available.
+   */
   async wrongStore(setting: Setting): Promise<void> {
     const { operator, members } = this.#history;
     const [name] = pickVictim(setting, members);
@@ -182,14 +197,14 @@ class Checks {
   }
 }
 
-/** Prints the steps when the test ends. */
+/** Runs a history with the given number of steps, and prints a transcript when the test finishes. */
 export async function runHistory(
   begin: (setting: Setting) => Promise<History>,
   { seed, ...given }: Omit<Setting, "note" | "random"> & { readonly seed: number },
   steps: number,
 ): Promise<void> {
   const { context } = given;
-  // The checks of access draw from a second sequence, so that they don't change which steps a seed has.
+  // The access checks use a separate random generator, so that they don't affect which steps a seed produces.
   const [random, aside] = [new Random(seed), new Random(seed + 1_000_000)];
   const transcript = [context.task.name];
   context.onTestFinished(() => console.info(transcript.join("\n")));
@@ -217,7 +232,8 @@ export async function runHistory(
     await operator.expectWhole(members);
     await checks.files(members);
     await history.check?.();
-    // If every host restarted after every step, no step would meet a host that has run since an earlier one.
+    // Restart only one host per step, except at the end, so that later steps also run against long-lived
+    // processes.
     for (const name of left === 1 ? members : [random.pick(members) ?? ONE]) await checks.loss(name);
     if (booted) await operator.kill(booted.directory);
   }

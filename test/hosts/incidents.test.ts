@@ -1,4 +1,7 @@
-/** Hosts whose files are older than their cluster: after growth, a loss of storage, new addresses, or a restored disk. */
+/**
+ * Tests hosts whose files are out of date, because the cluster has grown, storage was lost, addresses have
+ * changed, or a disk was restored.
+ */
 import { cpSync, globSync, readFileSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,7 +30,7 @@ async function restartWithoutStorage(operator: Operator): Promise<void> {
   await operator.start(ONE);
 }
 
-test.concurrent("a host that has had peers founds no cluster alone, and can be replaced", async (context) => {
+test.concurrent("a host that lost its storage doesn't bootstrap a second cluster, and can be replaced", async (context) => {
   const { expect } = context;
   const { operator, readiness } = await grown(context);
   await operator.stop(...ALL);
@@ -63,7 +66,7 @@ test.concurrent("a single server whose database was emptied reports the loss, an
   await operator.expectWhole([ONE]);
 });
 
-test.concurrent("an upgraded host marks its cluster, and can still shrink and be restored", async (context) => {
+test.concurrent("an upgraded host writes its joined marker, and its cluster can still shrink and be restored", async (context) => {
   const { expect } = context;
   const { operator, readiness } = await grown(context);
   for (const name of OTHERS) await operator.cluster([ONE], "remove", name);
@@ -86,7 +89,7 @@ test.concurrent("an upgraded host marks its cluster, and can still shrink and be
   await operator.expectWhole([ONE]);
 });
 
-test.concurrent("the first of two hosts asks the second before it founds a cluster on a new machine", async (context) => {
+test.concurrent("the first of two hosts, rebuilt from scratch, checks with the second before bootstrapping", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, [ONE]);
   await operator.grow([ONE], [TWO]);
@@ -99,7 +102,7 @@ test.concurrent("the first of two hosts asks the second before it founds a clust
   await expect.poll(health, PATIENT).toContain("storage lost");
 });
 
-test.concurrent("a second cluster stops beside an idle first one, keeps its data, and can be replaced", async (context) => {
+test.concurrent("an accidental second cluster stops serving even if the real one is idle, keeps its data, and can be replaced", async (context) => {
   const { expect } = context;
   const { operator, useOldDirectory, readiness } = await grown(context);
   // The second cluster accepts a task while no other host can call it.
@@ -137,7 +140,7 @@ test.concurrent("a second cluster stops beside an idle first one, keeps its data
   await operator.expectWhole(ALL);
 });
 
-test.concurrent("a host without a majority neither stops a second cluster nor passes tasks to it", async (context) => {
+test.concurrent("a host without a quorum neither shuts down a second cluster nor forwards tasks to it", async (context) => {
   const { expect } = context;
   const { operator, useOldDirectory, readiness } = await grown(context);
   await operator.stop(ONE, THREE);
@@ -152,7 +155,7 @@ test.concurrent("a host without a majority neither stops a second cluster nor pa
   expect(await readiness()).toContain('"ready":true');
 });
 
-test.concurrent("a sole voter that has had peers does not stop for the leader of another founding", async (context) => {
+test.concurrent("a sole voter that once had peers keeps serving when another cluster's leader contacts it", async (context) => {
   const { expect } = context;
   const { operator, useOldDirectory, readiness } = await grown(context);
   await operator.expectWhole(ALL);
@@ -170,19 +173,20 @@ test.concurrent("a sole voter that has had peers does not stop for the leader of
   await expect(operator.cluster(ALL, "--check")).rejects.toThrow("The cluster is");
 });
 
-test.concurrent("all hosts of a grown cluster get new addresses", async (context) => {
+test.concurrent("all hosts of an expanded cluster can change their addresses together", async (context) => {
   const { expect } = context;
   const { operator } = await grown(context);
   await operator.expectWhole(ALL);
   const old = operator.address(THREE);
   await operator.move(ALL);
-  // One host has no majority. It still reaches its own replica, and says where it looks for the others.
+  // A single host has no quorum. It can still reach its own replica, and logs the addresses that it tries for
+  // the others.
   await operator.start(TWO);
   await expect.poll(() => operator.log, PATIENT).toContain(`tried ${old}`);
   await operator.text(TWO, "/readyz");
   const saved = join(operator.root, "saved.jsonl");
   await operator.run("export", saved, "--stale", "--url", `${operator.url(TWO)}/replicas/${TWO}`);
-  // So the leader is one of the hosts whose recorded address is old.
+  // Start this host next, so that the leader is one whose recorded address is out of date.
   await operator.start(THREE);
   const recorded = async () => JSON.parse(await operator.text(TWO, "/api/v1/cluster")).members;
   await expect
@@ -201,12 +205,14 @@ test.concurrent("a host moves to a new machine while the old one runs, and the o
   await operator.start(NEW);
   const address = operator.address(NEW);
   await operator.cluster([ONE], "add", THREE, "--address", address);
-  // While the new replica is silent, another one of its name answers at the address in the others' files.
+  // While the new replica is down, the old one with the same name still responds at the address in the other
+  // hosts' files.
   await operator.stop(NEW);
   await sleep(5_000);
   expect(await operator.text(ONE, "/api/v1/cluster")).toContain(address);
   await operator.start(NEW);
-  // The log has no address of a founder, so the new router would take its own replica for a leader of its name.
+  // Move leadership away from the old host. The log has no addresses for the initial members, so the new
+  // router would mistake its own replica for a leader with the same name.
   await operator.cluster([ONE], "transfer", ONE);
   await operator.cluster([NEW], "promote", THREE);
   await operator.stop(THREE);
@@ -214,7 +220,7 @@ test.concurrent("a host moves to a new machine while the old one runs, and the o
   await operator.expectWhole([ONE, TWO]);
 });
 
-test.concurrent("a follower with a restored disk is named with its remedy, in its log and by `cluster`", async (context) => {
+test.concurrent("a follower whose disk was rolled back is reported with a fix, both in the log and by `cluster`", async (context) => {
   const { expect } = context;
   const { operator } = await grown(context);
   await operator.stop(THREE);

@@ -1,4 +1,7 @@
-/** Folder machines on which the real installer runs. The operator runs their hosts, and knows each under its name once it is installed. */
+/**
+ * Runs the real installer on simulated machines (`FolderMachine`). The `Operator` runs the host processes,
+ * and can address each by name once it is installed.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,14 +17,20 @@ import { freePort } from "../support/ports.ts";
 import type { Setting } from "./history.ts";
 import { ONE, type Operator, VARIABLES } from "./operator.ts";
 
-/** The installer puts the port for other hosts this far above the one for clients. */
+/** The installer sets the peer port to the client port plus this offset. */
 const PEER_OFFSET = 1_000;
-/** `freePort` has room for only two such pairs, so the clusters of this process take turns in one pair of ranges. */
+/**
+ * `freePort` can allocate only two such port pairs, so we reserve two ranges and assign their ports to
+ * clusters round-robin.
+ */
 const PORTS = Array.from({ length: 50 }, (_, nth) => nth + 1);
 const portBefore = await freePort(...PORTS, ...PORTS.map((nth) => nth + PEER_OFFSET));
 let clusters = 0;
 
-/** The installer changes the members without a program, so `after` of its machine is also called after each such change. */
+/**
+ * The machine being installed. Membership changes don't run an external command, so the spy below calls the
+ * machine's `after` hook for them too.
+ */
 const installing = new AsyncLocalStorage<FolderMachine>();
 const { change } = ClusterLink.prototype;
 vi.spyOn(ClusterLink.prototype, "change").mockImplementation(async function (this: ClusterLink, asked) {
@@ -93,7 +102,7 @@ export class InstalledHosts {
 
   async invite(from: string, name: string, address = this.newAddress()): Promise<Invitation> {
     const folder = join(this.#operator.root, `invitation-${++this.#invitations}`);
-    // A single server restarts with an address of its own, as it does when the other host is not on loopback.
+    // Move a single server off 127.0.0.1, as happens in production when the invited host isn't on loopback.
     const isHidden = this.#operator.address(ONE).includes("//127.0.0.1:");
     const own = isHidden ? this.newAddress() : undefined;
     await inviteHost(this.machine(from), { invited: { name, address }, out: folder, address: own });
@@ -106,7 +115,7 @@ export class InstalledHosts {
     return this.install(machine, { directory, backupTo: machine.disk });
   }
 
-  /** The machine never starts again. */
+  /** Stops a host permanently. */
   async lose(name: string): Promise<void> {
     await this.#operator.stop(name);
     this.#machines.delete(name);

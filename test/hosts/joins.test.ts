@@ -1,4 +1,7 @@
-/** A host joins only with the cluster's file store, and a promotion succeeds only for a machine that exists. */
+/**
+ * Tests that a host can join only if it uses the cluster's file store, and that only a live replica can be
+ * promoted.
+ */
 import { createHash } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,7 +20,7 @@ const NO_STORE = { S3_URL: "" };
 const worker = await buildForOperator();
 afterAll(() => rmSync(worker.directory, { recursive: true }));
 
-/** The bucket refuses the access key `wrong`, and lets the key `reader` only read. */
+/** Starts a bucket that rejects the access key `wrong`, and gives the key `reader` read-only access. */
 async function bucketOf({ onTestFinished }: TestContext): Promise<MemoryBucket> {
   const bucket = await startMemoryBucket();
   bucket.disturb = (method, _, response) => {
@@ -37,7 +40,7 @@ async function restartWith(operator: Operator, name: string, more: Record<string
   await operator.start(name);
 }
 
-test.concurrent("a host joins only with the cluster's store, under any address of it", async (context) => {
+test.concurrent("a host can join only with the cluster's bucket, although its URL may differ", async (context) => {
   const { expect } = context;
   const [bucket, other] = [await bucketOf(context), await bucketOf(context)];
   const operator = await Operator.found(context, worker, [ONE]);
@@ -76,7 +79,7 @@ test.concurrent("a host joins only with the cluster's store, under any address o
   expect([...bucket.objects.keys(), ...other.objects.keys()]).toEqual([]);
 });
 
-test.concurrent("the check fails at every address while the members' stores differ", async (context) => {
+test.concurrent("--check fails on every host while the members use different file stores", async (context) => {
   const { expect } = context;
   const [bucket, other] = [await bucketOf(context), await bucketOf(context)];
   const operator = await Operator.found(context, worker, ALL);
@@ -92,7 +95,7 @@ test.concurrent("the check fails at every address while the members' stores diff
   await restartWith(operator, TWO, bucket.variables);
   await restartWith(operator, THREE, other.variables);
   await expectFailure(/uses a different bucket.*S3_URL/);
-  // A pool would not find its task's files at such a host.
+  // No client URLs are advertised, because a pool that switched hosts might not find its task's files.
   const told = async () =>
     (await operator.client(ONE).cluster.get()).members.map((one) => one.client_urls?.length);
   expect(await told()).toEqual([0, 0, 0]);
@@ -103,7 +106,7 @@ test.concurrent("the check fails at every address while the members' stores diff
   await eventually("the check passes", () => operator.cluster(ALL, "--check"));
 });
 
-test.concurrent("pools cause no steady writes to the bucket, and its outage stops no repair", async (context) => {
+test.concurrent("pools don't trigger recurring bucket probes, and a bucket outage doesn't block replacing a replica", async (context) => {
   const { expect } = context;
   const bucket = await bucketOf(context);
   const operator = await Operator.found(context, worker, ALL, bucket.variables);
@@ -117,7 +120,7 @@ test.concurrent("pools cause no steady writes to the bucket, and its outage stop
     response.writeHead(503).end("<Code>ServiceUnavailable</Code>");
     return true;
   };
-  // The result that a check may use has ended by then.
+  // Wait for the cached result of the bucket probe to expire.
   await sleep(5_100);
   await pool.cluster.get();
   expect.soft(requests).toBe(0);
@@ -132,7 +135,7 @@ test.concurrent("pools cause no steady writes to the bucket, and its outage stop
   await expect(operator.cluster([ONE], "--check")).rejects.toThrow("cannot use its bucket");
 });
 
-test.concurrent("a single server reports an outage of its bucket, and its end", async (context) => {
+test.concurrent("a single server reports its bucket's outage and recovery", async (context) => {
   const { expect } = context;
   const bucket = await bucketOf(context);
   const operator = await Operator.found(context, worker, [ONE], bucket.variables);
@@ -195,7 +198,7 @@ test.concurrent("a promotion fails for a member that is gone, or has lost its st
   await operator.expectWhole(ALL);
 });
 
-test.concurrent("two learners get their votes together, or neither does", async (context) => {
+test.concurrent("two learners are promoted together or not at all", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, [ONE]);
   await operator.init([TWO, THREE]);

@@ -1,4 +1,7 @@
-/** A pool that is configured with only the first server, through a growth, the loss of that server, and a restore. The hosts use no TLS. */
+/**
+ * Follows a pool that is configured with only the first server's URL, while the cluster grows, loses that
+ * server, and is restored. The hosts don't use TLS.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -16,7 +19,7 @@ vi.setConfig({ testTimeout: 240_000 });
 const TROIKA = join(import.meta.dirname, "../../cli/troika.js");
 const PATIENT = { timeout: 60_000 };
 
-test("a pool outlives its only configured host, and gives an old host no token", async (context) => {
+test("a pool survives the loss of its only configured host, and never sends its token to a previous cluster", async (context) => {
   const { expect, onTestFinished } = context;
   const [worker, bucket] = await Promise.all([buildForOperator(), startMemoryBucket()]);
   const usual = { ...pace };
@@ -76,7 +79,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   const expectCompleted = (at: string, task_id: string) =>
     expect.poll(taskAt(at, task_id), PATIENT).toMatchObject({ status: "completed" });
 
-  // An idle pool learns of a growth, and its questions let the cluster become idle.
+  // An idle pool learns about new hosts, and its polling doesn't keep the cluster awake.
   await operator.client(ONE).circuits.put("job", { system: "external" });
   let stopPool = startPool();
   await expect.poll(() => log, PATIENT).toContain("registered");
@@ -86,7 +89,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   const { members } = await operator.client(TWO).cluster.get();
   expect(members.map(({ client_url }) => client_url).join()).toBe(operator.url(ONE, TWO, THREE));
 
-  // The first server falls silent during a proof.
+  // The first server stops responding during a proof.
   const long = await submit(ONE, "long");
   await expect.poll(() => proved, PATIENT).toEqual([long]);
   expect(new Set(withToken)).toEqual(new Set([url]));
@@ -96,7 +99,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   await expectCompleted(TWO, long);
   expect((await operator.client(TWO).tasks.attempts(long)).items).toHaveLength(1);
 
-  // It is lost for good, and the pool restarts: as a command, and then as a library.
+  // That server is lost permanently. The pool restarts, first from the CLI and then as a library.
   await operator.stop(ONE);
   await stopPool();
   const env = { TROIKA_URL: url, TROIKA_TOKEN: token, ARTIFACTS_DIR: artifacts_dir, CONCURRENCY: "1" };
@@ -110,7 +113,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   expect(proved).toEqual([long, later]);
   const ofOldCluster = JSON.parse(readFileSync(memory(), "utf8"));
 
-  // Another founding answers at the configured address, while the old hosts still run.
+  // A different cluster now responds at the configured address, while the old hosts are still running.
   useFirstDirectory(ONE);
   const settings = JSON.parse(readFileSync(operator.path(ONE, "host.json"), "utf8"));
   const restored = { ...settings, cluster_id: "restored", keys: { [ONE]: "0".repeat(64) } };
@@ -120,7 +123,7 @@ test("a pool outlives its only configured host, and gives an old host no token",
   await expect.poll(() => readFileSync(memory(), "utf8"), PATIENT).not.toContain(ofOldCluster.founding_id);
   await stopPool();
 
-  // The old hosts come back at addresses that the new founding has had.
+  // Simulate old hosts reappearing at addresses that the pool has learned for the new cluster.
   const { founding_id } = (await operator.client(ONE).health()).raft;
   writeFileSync(memory(), JSON.stringify({ ...ofOldCluster, founding_id }));
   await operator.stop(ONE);

@@ -23,7 +23,7 @@ import { copyToMachine, machineOf } from "../support/machines.ts";
 import { freePort } from "../support/ports.ts";
 
 const { default: WORKERD } = createRequire(import.meta.url)("workerd") as { readonly default: string };
-/** Three processes on a busy machine miss more heartbeats than one. */
+/** Uses the slow `geo` profile, because separate processes on a busy machine miss more heartbeats. */
 const VARIABLES = { BENCH: "on", PROFILE: "geo" };
 
 let root: string;
@@ -46,7 +46,7 @@ function start(file: string): ChildProcess {
   return child;
 }
 
-/** All three replicas in one process, which hosts reach at `entrance`. */
+/** Starts all three replicas in one process, with its peer port at `entrance`. */
 async function startTogether(url: string, entrance: string): Promise<ChildProcess> {
   const authority = join(root, "hosts", "authority");
   await issueCertificate(authority, join(root, "tls"), { replica: "entrance", hostname: "127.0.0.1" });
@@ -111,7 +111,7 @@ test("a cluster moves to hosts without an export", { timeout: 240_000 }, async (
     await group.move(name, peers[name] ?? "");
     await group.healthy();
   }
-  // From now on the hosts do without the old process, also when they start.
+  // Reconfigure the hosts so that they no longer need the old process, even at startup.
   await initHosts({ directory, cluster_id: "hosts", peers, publicPort: 1, variables: undefined });
   for (const name of REPLICAS) {
     copyToMachine(root, name, "host.json");

@@ -1,4 +1,7 @@
-/** Three real hosts with a real S3 store behind a real nginx, which has the block of docs/reference/hosts.md, or its own defaults. */
+/**
+ * Tests three real hosts and an S3 store behind nginx, both with the configuration from
+ * docs/reference/hosts.md and with nginx's defaults.
+ */
 
 import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -56,7 +59,7 @@ async function stopHost(name: string): Promise<void> {
   await once(child, "exit");
 }
 
-/** Sends one request through the guide's block, without retries. */
+/** Sends one request through the documented nginx configuration, without retries. */
 async function send(path: string, body?: object) {
   const headers = { authorization: `Bearer ${env.TROIKA_TOKEN}` };
   const write = body && { method: "POST", body: JSON.stringify(body) };
@@ -154,7 +157,7 @@ afterAll(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test("with nginx's defaults, events arrive, and smoke fails at the file and names the setting", async () => {
+test("with nginx's defaults, smoke receives events but fails the upload and points to client_max_body_size", async () => {
   await expect(smoke(urls.defaults)).rejects.toMatchObject({
     code: 1,
     stdout: expect.stringContaining("a new event arrived"),
@@ -162,11 +165,11 @@ test("with nginx's defaults, events arrive, and smoke fails at the file and name
   });
 });
 
-test("smoke finds a proxy that holds events back", async () => {
+test("smoke detects a proxy that buffers events", async () => {
   await expect(smoke(urls.buffering)).rejects.toThrow(/^troika: events: .*proxy_buffering off/m);
 });
 
-test("with the guide's block, smoke passes", async () => {
+test("smoke passes with the documented nginx configuration", async () => {
   expect((await smoke(urls.guide)).stdout).toMatch(/stored, read and deleted\n.* passed /);
 });
 
@@ -188,7 +191,7 @@ test("a worker's WebSocket opens", async () => {
   await eventually("the ping is answered", async () => messages.includes("pong"));
 });
 
-test("a pool delivers large results to long polls and streams, also while the leader's host is silent", async () => {
+test("large results reach long polls and event streams, even while the leader's host is frozen", async () => {
   const client = clientAt(urls.guide);
   await client.circuits.put("large", { system: "external" });
   const run = [
@@ -223,7 +226,8 @@ test("a pool delivers large results to long polls and streams, also while the le
   const silent = workerdOf(String(leader));
   process.kill(silent, "SIGSTOP");
   onTestFinished(undoneWithUs(() => process.kill(silent, "SIGCONT")));
-  // nginx takes the hosts in turn, so one of three requests is meant for the silent one. None may need a second try.
+  // nginx uses round-robin, so one of these three requests goes to the frozen host. All must succeed without
+  // a client retry.
   const impatient = clientAt(urls.guide, 0);
   await Promise.all(NAMES.map(() => impatient.service()));
   await prove(2);

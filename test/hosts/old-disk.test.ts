@@ -1,10 +1,13 @@
-/** A host comes back from an image of its whole disk, which is older than the cluster's growth. Both sides have the same founding. */
+/**
+ * Tests a host that is restored from a disk image taken before the cluster grew. It has the same cluster
+ * identity as the other hosts, but an outdated membership.
+ */
 import { rmSync } from "node:fs";
 import { test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { buildForOperator, ONE, Operator, TWO } from "./operator.ts";
 
-test("a host with an old disk gets no tasks from the others, and fails the check", async (context) => {
+test("a host restored from an old disk image receives no forwarded tasks, and fails --check", async (context) => {
   const worker = await buildForOperator();
   context.onTestFinished(() => rmSync(worker.directory, { recursive: true }));
   const operator = await Operator.found(context, worker, [ONE]);

@@ -1,6 +1,7 @@
 /**
- * An operator who follows the manual, with real commands and a workerd process for each host. The processes get the configuration that
- * `troika serve` writes. They share one build of the Worker, because a clone's `serve` would build it at every start.
+ * Simulates an operator who follows the manual, using the real CLI and one workerd process per host. The
+ * processes use the configuration that `troika serve` writes. They share one build of the Worker, because in
+ * a source checkout `serve` would rebuild it on every start.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -29,7 +30,7 @@ const NETWORK = `127.${(process.pid >> 8) % 256}.${process.pid % 256}`;
 export const VARIABLES = { PROFILE: "geo", SLEEP_AFTER_MS: "1000" };
 export const [ONE, TWO, THREE] = ["coordinator-1", "coordinator-2", "coordinator-3"] as const;
 
-/** Builds the Worker into a new folder, which the caller removes. */
+/** Builds the Worker in a temporary directory, which the caller must remove. */
 export function buildForOperator(): Promise<BuiltWorker> {
   return buildHostWorker(mkdtempSync(join(tmpdir(), "troika-worker-")));
 }
@@ -66,17 +67,17 @@ export interface FormerHost {
   readonly name: string;
   readonly url: string;
   readonly directory: string;
-  /** An operator's token that it accepted then. */
+  /** An operator token that the host accepted when it was switched off. */
   readonly token: string;
 }
 
-/** Commands share this process's console and environment, so those of concurrent tests take turns. */
+/** Serializes the commands of concurrent tests, because they share this process's console and environment. */
 let lastCommand: Promise<unknown> = Promise.resolve();
 
 export class Operator {
   readonly expect: TestContext["expect"];
   readonly root = mkdtempSync(join(tmpdir(), "troika-operator-"));
-  /** What all hosts have logged. */
+  /** The combined log output of all hosts. */
   log = "";
   token = "";
   /** The tasks that the original cluster has accepted. */
@@ -85,11 +86,11 @@ export class Operator {
   readonly installed = new Map<string, string>();
   /** The machines that were replaced or removed, and could boot again. */
   readonly former: FormerHost[] = [];
-  /** Hosts that are started from now on run this. */
+  /** The build of the Worker that newly started hosts run. */
   worker: BuiltWorker;
   readonly #port: number;
   readonly #variables = join(this.root, "variables.json");
-  /** Ends the process of a host's directory. */
+  /** For each running host's directory, a function that kills its process. */
   readonly #running = new Map<string, () => Promise<void>>();
   readonly #processes = new Map<string, ChildProcess>();
   #addresses = 0;
@@ -101,7 +102,7 @@ export class Operator {
     this.#port = port;
   }
 
-  /** Returns an operator without hosts. Those that it starts end with the test. */
+  /** Creates an operator with no hosts. Any hosts that it starts are killed when the test finishes. */
   static async create(context: TestContext, worker: BuiltWorker): Promise<Operator> {
     const operator = new Operator(worker, await freePort(1), context.expect);
     context.onTestFinished(async ({ task }) => {
@@ -112,7 +113,7 @@ export class Operator {
     return operator;
   }
 
-  /** Starts a cluster that has accepted a task. */
+  /** Bootstraps a cluster, and submits one task through each host. */
   static async found(
     context: TestContext,
     worker: BuiltWorker,
@@ -128,7 +129,7 @@ export class Operator {
     return operator;
   }
 
-  /** Runs a command of `troika`, and returns its output. */
+  /** Runs a `troika` command and returns its output. */
   run(...argv: readonly string[]): Promise<string> {
     const command = lastCommand.then(async () => {
       vi.stubEnv("TROIKA_TOKEN", this.token);
@@ -144,7 +145,7 @@ export class Operator {
     this.token = /"token": ?"(.+?)"/.exec(output)?.[1] ?? "";
   }
 
-  /** Returns an address of this machine that no host has had. */
+  /** Returns a loopback address that no host has used yet. */
   newIp(): string {
     return `${NETWORK}.${++this.#addresses}`;
   }
@@ -166,12 +167,12 @@ export class Operator {
     copyToMachine(this.root, name, ...files);
   }
 
-  /** Deletes a file or folder of a host, or its whole machine. */
+  /** Deletes a file or directory on a host. By default, it deletes everything. */
   lose(name: string, file = "."): void {
     rmSync(this.path(name, file), { recursive: true });
   }
 
-  /** Saves a copy of a folder, and returns a function that puts it in the place of a host's directory. */
+  /** Snapshots a directory, and returns a function that replaces a host's directory with that snapshot. */
   save(folder: string): (name: string) => void {
     const copy = mkdtempSync(join(this.root, "copy-"));
     cpSync(folder, copy, { recursive: true });
@@ -204,7 +205,9 @@ export class Operator {
     await Promise.all(names.map((name) => this.#start(this.path(name))));
   }
 
-  /** Runs the host of a folder machine, with the hand-over that `serve` makes when systemd stops it. */
+  /**
+   * Runs the host of a `FolderMachine`. Like `serve` under systemd, it transfers leadership before it stops.
+   */
   readonly runner: HostRunner = {
     start: (directory) => this.#start(directory),
     isRunning: (directory) => this.#running.has(directory),
@@ -247,7 +250,10 @@ export class Operator {
     await Promise.all(names.map((name) => this.kill(this.path(name))));
   }
 
-  /** Switches a host off, and keeps its disk apart from whichever machine takes its name. */
+  /**
+   * Stops a host and saves a copy of its disk, so that it can boot again after another machine has taken its
+   * name.
+   */
   async retire(name: string, token = this.token): Promise<FormerHost> {
     await this.stop(name);
     const directory = mkdtempSync(join(this.root, "former-"));
@@ -267,7 +273,7 @@ export class Operator {
     await this.#running.get(directory)?.();
   }
 
-  /** The host's connections stay open, and nothing answers. */
+  /** Suspends a host's process, so that its connections stay open but it never responds. */
   freeze(name: string): void {
     this.#processes.get(this.path(name))?.kill("SIGSTOP");
   }
@@ -290,7 +296,7 @@ export class Operator {
     for (const name of names) await this.admit(at, name, "--address", this.address(name));
   }
 
-  /** Gives these hosts new addresses, and new files. They are stopped afterwards. */
+  /** Stops these hosts, and gives each a new address and an updated host.json. It doesn't restart them. */
   async move(names: readonly string[]): Promise<void> {
     await this.stop(...names);
     await this.init(names);
@@ -310,7 +316,9 @@ export class Operator {
     await eventually("the check passes", () => this.cluster(names, "--check"));
   }
 
-  /** These hosts pass the check, and each accepts a task and has all accepted ones. */
+  /**
+   * Asserts that these hosts pass `--check`, and that each accepts a new task and stores every accepted one.
+   */
   async expectWhole(names: readonly string[]): Promise<void> {
     for (const name of names) this.accepted.push(await this.submit(name));
     await this.untilChecked(names);

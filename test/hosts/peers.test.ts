@@ -1,4 +1,7 @@
-/** The address for other hosts: strangers are refused, and a host can speak only for its own replica. */
+/**
+ * Tests authentication on the peer port: outsiders are rejected, and a host can send messages only on behalf
+ * of its own replica.
+ */
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { createServer, request } from "node:https";
 import { tmpdir } from "node:os";
@@ -31,7 +34,10 @@ function host(name = ""): Host {
   return found;
 }
 
-/** What coordinator-3's host answers to a request with these headers. */
+/**
+ * Sends a request to coordinator-3's peer port, optionally with the client certificate in the `certificates`
+ * directory.
+ */
 async function ask(
   path: string,
   body: unknown,
@@ -57,15 +63,15 @@ async function ask(
 
 const certificatesOf = (name = "") => join(host(name).directory, "tls");
 const keyOf = (one = "", other = "") => host(one).settings.keys[other] ?? "";
-/** As the host of coordinator-2 identifies itself. */
+/** Returns the headers with which coordinator-2's host authenticates. */
 const asTwo = () => ({ [SENDER_HEADER]: TWO ?? "", [KEY_HEADER]: keyOf(TWO, THREE) });
 
-describe("the address for other hosts refuses", () => {
+describe("the peer port rejects", () => {
   test("a caller without a certificate", async () => {
     await expect(ask("/peer/hello", {}, asTwo())).rejects.toThrow();
   });
 
-  test("a certificate of another authority", async () => {
+  test("a certificate from a different CA", async () => {
     await ensureAuthority(scratch, "another");
     await issueCertificate(scratch, join(scratch, "tls"), { replica: TWO ?? "", hostname: "127.0.0.1" });
     await expect(ask("/peer/hello", {}, asTwo(), join(scratch, "tls"))).rejects.toThrow();
@@ -80,7 +86,7 @@ describe("the address for other hosts refuses", () => {
     expect((await ask("/peer/hello", {}, asThree, own)).status).toBe(403);
   });
 
-  test("messages between replicas on the way that tells no sender", async () => {
+  test("replica-to-replica messages on the /ask route, which doesn't identify the sender", async () => {
     expect((await ask("/ask/peer/hello", {}, asTwo(), certificatesOf(TWO))).status).toBe(404);
   });
 });
@@ -95,7 +101,10 @@ describe("a vote request", () => {
     for (const { name, incarnation } of founding.members) identities.set(name, `${name}.${incarnation}`);
   });
 
-  /** Both as the header of the call and as the message in it name their sender. */
+  /**
+   * Builds a vote request. `caller` is the sender in the envelope, and `candidate` is the sender in the Raft
+   * message.
+   */
   function voteRequest(caller: string | undefined, candidate: string | undefined): object {
     const [from, to] = [identities.get(caller ?? ""), identities.get(THREE ?? "")];
     const lastLog = { term: 1_000, index: 99 };
@@ -115,7 +124,7 @@ describe("a vote request", () => {
   test.each([
     [ONE, ONE],
     [TWO, ONE],
-  ])("of the host of coordinator-2 is refused if its sender is %s, and its candidate %s", async (...from) => {
+  ])("from coordinator-2's host is rejected if the sender is %s and the candidate is %s", async (...from) => {
     const { text: answer } = await ask("/peer", voteRequest(...from), asTwo(), certificatesOf(TWO));
     expect(JSON.parse(answer)).toMatchObject({
       type: "mismatch",
@@ -123,13 +132,13 @@ describe("a vote request", () => {
     });
   });
 
-  test("of the host of coordinator-2 is granted for its own replica", async () => {
+  test("from coordinator-2's host is granted for its own replica", async () => {
     const { text: answer } = await ask("/peer", voteRequest(TWO, TWO), asTwo(), certificatesOf(TWO));
     expect(JSON.parse(answer)).toMatchObject({ messages: [{ type: "vote-response", granted: true }] });
   });
 });
 
-/** All that routers and replicas ask of a replica. */
+/** Every internal path that routers and replicas call on a replica. */
 const INNER = {
   ...{ "/peer": true, "/peer/checkpoint": true, "/peer/ephemeral": true, "/peer/found": true },
   ...{ "/peer/hello": true, "/peer/member": true, "/peer/read-index": true, "/peer/rouse": true },
@@ -138,9 +147,9 @@ const INNER = {
   ...{ "/operations": true, "/proposals": true, "/propose": true, "/pull": true, "/read": true },
 } satisfies Record<keyof (ReplicaCalls & ReplicaStreams & PeerCalls), true>;
 
-test("the public address leads to none of this, also with the right key", async () => {
+test("the public port exposes no internal route, even with a valid peer key", async () => {
   const inner = Object.keys(INNER);
-  // Clients may write events at the same path.
+  // Skip /events, which is also a public route.
   const own = inner.filter((path) => path !== "/events");
   for (const path of [...own, ...inner.map((path) => `/ask${path}`), "/hints"]) {
     for (const prefix of ["", `/replicas/${THREE}`]) {
@@ -151,11 +160,14 @@ test("the public address leads to none of this, also with the right key", async 
   }
 });
 
-test("a host calls only the replica that the address belongs to: no other one gets its key", async () => {
+test("a host sends its peer key only to a server that presents the expected replica's certificate", async () => {
   const { directory, settings } = host(THREE);
   const { hostname, port } = new URL(settings.peers[THREE ?? ""] ?? "");
   await host(THREE).kill();
-  /** Listens there with a certificate of this cluster, until a request arrives or, if that counts, a handshake fails. */
+  /**
+   * Listens at coordinator-3's address with the given certificate. Resolves on the first request or, if
+   * `countsFailures` is set, on the first failed handshake.
+   */
   const visited = async (certificates: string, countsFailures: boolean): Promise<string> => {
     const pem = (name: string) => readFile(join(certificates, name));
     const identity = { key: await pem("host.key"), cert: await pem("host.pem"), ca: await pem("ca.pem") };
@@ -173,6 +185,6 @@ test("a host calls only the replica that the address belongs to: no other one ge
     }
   };
   expect(await visited(certificatesOf(TWO), true)).toBe("refused");
-  // On a busy machine, a caller may also end a handshake because it takes too long.
+  // Ignore failed handshakes here, because on a busy machine they can simply time out.
   expect(await visited(join(directory, "tls"), false)).toMatch(/^called with the key [0-9a-f]{64}$/);
 });

@@ -1,4 +1,7 @@
-/** An operator's mistake on three real hosts: one is dead, the group is idle, and the command names a living replica. */
+/**
+ * Tests an operator's mistake on three real hosts: removing a healthy replica while another host is down and
+ * the cluster is idle.
+ */
 import { expect, test } from "vitest";
 import { createClient } from "../../src/client/index.ts";
 import { eventually } from "../cluster/harness.ts";
@@ -6,7 +9,7 @@ import { startHosts } from "../support/hosts.ts";
 
 const EVENT = { Critical: { Noted: {} } };
 
-test("an idle group with a dead host refuses to remove a living replica, and removes the dead one", async (context) => {
+test("an idle cluster with a dead host refuses to remove a healthy replica, but removes the dead one", async (context) => {
   const { hosts, group, close } = await startHosts({ variables: { SLEEP_AFTER_MS: "500" } });
   context.onTestFinished(close);
   const client = createClient({ urls: Array.from(hosts.values(), ({ url }) => url) });

@@ -1,4 +1,7 @@
-/** `troika serve` on three hosts: one that was away takes part again as soon as it starts, and one that missed a change of the tokens is named. */
+/**
+ * Runs `troika serve` on three hosts. Tests that a restarted host rejoins immediately, and that a host with
+ * outdated tokens is reported.
+ */
 
 import { copyFile, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -41,7 +44,7 @@ async function post(name: string, path: string, body: object): Promise<boolean> 
   return response.ok;
 }
 
-test("it hears of the leader that was elected while it was away, although the group is idle", async () => {
+test("a restarted host learns of a leader elected while it was down, even if the cluster is idle", async () => {
   await eventually("the group is founded", () => post("coordinator-1", "/events", event("Noted", {})));
   const overview = async (at: string): Promise<Overview> =>
     (await fetch(urlOf(at, "/api/v1/overview"))).json() as Promise<Overview>;
@@ -62,7 +65,7 @@ test("it hears of the leader that was elected while it was away, although the gr
   });
 });
 
-test("the cluster warns while a host has missed a revocation, and no longer when it has the file", async () => {
+test("the cluster warns about a host that missed a revocation until its variables.json is updated", async () => {
   const file = join(directory, "variables.json");
   const { token } = JSON.parse((await troika("token", "ops", "operator", "--file", file, "--json")).output);
   const copyTo = (names: readonly string[]) =>

@@ -1,4 +1,7 @@
-/** `troika serve` ends after a fatal error, so that a supervisor notices, and never because of its log. */
+/**
+ * Tests that `troika serve` exits after a fatal error, so that its supervisor notices, but never because
+ * logging fails.
+ */
 import { execFileSync, spawn } from "node:child_process";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -40,7 +43,7 @@ function serve(directory: string, output: "pipe" | number = "pipe") {
   return host;
 }
 
-test("a key that does not fit its certificate ends the host, which names both files", async () => {
+test("the host exits if its key doesn't match its certificate, and reports both files", async () => {
   const { directory } = await newHost("https");
   const identity = () => createIdentity({ name: "public", days: 100 });
   writeFileSync(join(directory, "tls", "public.key"), (await identity()).key);
@@ -87,9 +90,9 @@ test("a host with a DNS name listens on IPv4 if the kernel has no IPv6", async (
   expect(host.errors).not.toContain("LD_PRELOAD");
 });
 
-test("the host ends if workerd never starts", async () => {
+test("the host exits if workerd repeatedly fails to start", async () => {
   const { directory } = await newHost("http");
-  // workerd needs a folder of this name.
+  // Put a file where workerd needs a directory.
   mkdirSync(join(directory, "storage"), { recursive: true });
   writeFileSync(join(directory, "storage", "troika-replica"), "");
   const host = serve(directory);

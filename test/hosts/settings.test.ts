@@ -1,4 +1,6 @@
-/** Hosts whose variables.json differ from each other, or from what the hosts run with. */
+/**
+ * Tests hosts whose variables.json differs from the other hosts', or from the settings that are in effect.
+ */
 import { createHash } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,7 +29,7 @@ async function restart(operator: Operator, ...names: readonly string[]): Promise
   await operator.start(...names);
 }
 
-test.concurrent("differing settings and due restarts are named, and the check passes", async (context) => {
+test.concurrent("mismatched settings and pending restarts cause warnings, but --check still passes", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   const checked = () => operator.cluster(ALL, "--check").catch(() => "the check fails");
@@ -58,7 +60,7 @@ test.concurrent("differing settings and due restarts are named, and the check pa
   await expect.poll(checked, PATIENT).toContain("the variables.json of coordinator-1 is invalid");
 });
 
-test.concurrent("a host deletes nothing by age while its file names a longer retention", async (context) => {
+test.concurrent("a host expires nothing while its variables.json specifies a longer retention than it is running with", async (context) => {
   const { expect } = context;
   const bucket = await startMemoryBucket();
   context.onTestFinished(bucket.close);
@@ -98,7 +100,7 @@ test.concurrent("a host deletes nothing by age while its file names a longer ret
   await expect.poll(() => operator.submit(ONE).then(events), PATIENT).toBe(1);
 });
 
-test.concurrent("a host's own token causes no warning, writes at any leader, and needs no quorum", async (context) => {
+test.concurrent("a host-specific token causes no warning, can write under any leader, and works without a quorum", async (context) => {
   const { expect } = context;
   const operator = await Operator.found(context, worker, ALL);
   function addToken(host: string, name: string): void {

@@ -88,7 +88,7 @@ class Cluster {
     this.hosts.links?.throttle(mbit_per_s, Number(values["queue-ms"]));
   }
 
-  /** The leader and its followers, once a write succeeds. */
+  /** Waits for a write to succeed, then returns the leader and its two followers. */
   async roles(): Promise<readonly [string, string, string]> {
     await until("a write", () => this.at(REPLICAS[0]).tasks.submit("small", { input: { n: 0 } }));
     const leader = await this.hosts.group.leader();
@@ -103,13 +103,16 @@ class Cluster {
   }
 }
 
-/** One large task through the leader's host, and one through a follower's, while another client writes. */
+/**
+ * Submits one large task through the leader's host and one through a follower's, while another client keeps
+ * writing.
+ */
 async function largeTasks(cluster: Cluster, line: Line): Promise<void> {
   await cluster.slowDown(line);
   const [leader, follower] = await cluster.roles();
   const term = async () => (await cluster.at(leader).status(leader)).current_term;
   const termBefore = await term();
-  // The leader's line carries the task to both followers.
+  // The leader's link has to carry the task twice, once for each follower.
   const transfer_ms = (2 * 8 * TASK_BYTES) / line.mbit_per_s / 1_000;
   for (const through of [leader, follower]) {
     let isOver = false;
@@ -161,7 +164,7 @@ async function tooDistant(cluster: Cluster, line: Line): Promise<void> {
   await cluster.slowDown(line);
   await Promise.all(REPLICAS.map((name) => cluster.host(name).kill()));
   await Promise.all(REPLICAS.map((name) => cluster.start(name)));
-  // As `troika serve` does. A replica starts with its first request.
+  // A replica starts on its first request, so send one, as `troika serve` does.
   for (const name of REPLICAS) await until("a start", () => cluster.at(name).status(name));
   const advice = /a round trip from \S+ to \S+ takes \d+ ms.*set PROFILE=geo.*/;
   await until("the advice in the log", async () => advice.test(cluster.hosts.logs.join("\n")));
@@ -171,7 +174,7 @@ async function tooDistant(cluster: Cluster, line: Line): Promise<void> {
   assert.match(stdout, advice);
 }
 
-/** A new leader is elected, and no host complains. */
+/** Checks that failover works at the longest round trip that the profile supports. */
 async function atTheLimit(cluster: Cluster, line: Line): Promise<void> {
   await cluster.slowDown(line);
   const [leader, follower] = await cluster.roles();
@@ -197,14 +200,15 @@ for (const name of positionals.length > 0 ? positionals : Object.keys(CASES)) {
   const [run, line] = CASES[name] ?? assert.fail(`the cases are ${Object.keys(CASES).join(", ")}`);
   console.log(`${name}: ${line.profile}, round trips of ${line.round_trip_ms} ms, ${line.mbit_per_s} Mbit/s`);
   const variables = { PROFILE: line.profile, ...(run === snapshot && { LOG_TAIL_ENTRIES: "5" }) };
-  // The release founds the cluster, because it cannot join one that began with newer rules.
+  // Bootstrap with the released version, because it can't join a cluster that started with a newer state
+  // machine version.
   const cluster = new Cluster(await startHosts({ links: true, worker: releasedWorker, variables }));
   try {
     for (const name of released.length > 0 ? upgraded : []) {
       await cluster.host(name).kill();
       await cluster.start(name);
       await cluster.hosts.group.ready();
-      // The leader decides how entries travel.
+      // Make an upgraded host the leader, because the leader decides how entries are sent.
       await cluster.hosts.group.client.cluster.transferLeadership(name);
     }
     for (const circuit of ["small", "large"])

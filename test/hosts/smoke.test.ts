@@ -1,10 +1,10 @@
-/** `smoke` on three hosts, of which one has another file store. */
+/** Tests `troika smoke` on three hosts, one of which uses a different file store. */
 import { expect, onTestFinished, test } from "vitest";
 import { troika } from "../cli/in-process.ts";
 import { startHosts } from "../support/hosts.ts";
 import { startMemoryBucket } from "../support/memory-bucket.ts";
 
-test("smoke names the host that has a store of its own, or cannot reach one", async () => {
+test("smoke identifies a host that uses a different bucket or can't reach its bucket", async () => {
   const [shared, own] = await Promise.all([startMemoryBucket(), startMemoryBucket()]);
   const cluster = await startHosts({
     variables: { ...shared.variables, PROFILE: "geo", FILE_PART_KIB: "1" },
@@ -16,7 +16,7 @@ test("smoke names the host that has a store of its own, or cannot reach one", as
   for (const urls of [`${a},${c}`, `${a},${b},${c}`])
     await expect(smoke(urls)).rejects.toThrow("coordinator-2 uses a different bucket");
   own.close();
-  // A host keeps its comparison of the stores for some seconds.
+  // Poll, because a host caches the result of its bucket check for a few seconds.
   await expect
     .poll(() => smoke(`${a},${b},${c}`, "--timeout", "3").catch(String), { timeout: 60_000 })
     .toContain("coordinator-2 cannot use its bucket");

@@ -1,4 +1,4 @@
-/** One real host: its tokens change while it runs, and it watches all its certificates. */
+/** Tests token reloading and certificate expiry warnings on one real host. */
 
 import { spawn } from "node:child_process";
 import { X509Certificate } from "node:crypto";
@@ -79,7 +79,7 @@ afterAll(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test("the cluster warns of a certificate for clients that ends soon", async () => {
+test("the cluster warns when a public certificate is about to expire", async () => {
   const day = new Date(Date.now() + 10 * DAY_MS).toISOString().slice(0, 7);
   const warnings = async () => (await ask("/api/v1/cluster", "ops")).text();
   await expect.poll(warnings, PATIENT).toContain(`tls/public.pem on coordinator-1 expires on ${day}`);
@@ -113,7 +113,7 @@ async function damageFile() {
   writeFileSync(file, whole);
 }
 
-test("a running host follows its file of tokens", async () => {
+test("a running host reloads the tokens in variables.json", async () => {
   await step(
     "a revoked token and its event stream end by the printed steps, without a restart",
     revokeByFile,
@@ -121,7 +121,7 @@ test("a running host follows its file of tokens", async () => {
   await step("a file that is half written or has no tokens changes nothing", damageFile);
 });
 
-test("a host says at its start which certificate has expired, and that it has no tokens", async () => {
+test("a host warns at startup about expired certificates and missing tokens", async () => {
   expect(said).not.toContain("there are no tokens");
   writeFileSync(join(host, "variables.json"), "{}");
   const now = Date.now() - 20 * DAY_MS;
@@ -134,8 +134,8 @@ test("a host says at its start which certificate has expired, and that it has no
   expect(said).toMatch(/ca\.pem expires on \d{4}-/);
 });
 
-test("hosts init prolongs an authority that ends, and its old copies accept the new certificates", async () => {
-  // After a restore, the authority has the name of the earlier cluster.
+test("hosts init renews an expiring CA, and old copies of the CA still validate the new certificates", async () => {
+  // After a restore, the CA is still named after the previous cluster.
   const old = await createIdentity({ name: "Troika cluster earlier", days: 20 });
   save(join(hosts, "authority"), "ca", old);
   await troika("hosts", "init", hosts);

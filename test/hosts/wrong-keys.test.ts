@@ -1,4 +1,4 @@
-/** A host that was set up with another cluster.key or another authority is told apart from one that is down. */
+/** Tests that a host with the wrong cluster.key or CA is distinguished from one that is down. */
 import { randomBytes } from "node:crypto";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -40,7 +40,7 @@ test("a host that is down is not blamed for its key or its certificate", async (
   expect(await shown()).not.toMatch(/cluster\.key|\bCA\b/);
 });
 
-test("another cluster.key is named, with the remedy", async ({ onTestFinished }) => {
+test("a wrong cluster.key is reported, along with the fix", async ({ onTestFinished }) => {
   const { keys } = three.settings;
   const right = { ...keys };
   onTestFinished(() => void Object.assign(keys, right));
@@ -51,7 +51,7 @@ test("another cluster.key is named, with the remedy", async ({ onTestFinished })
   expect(logs.join()).not.toMatch(new RegExp([...Object.values(keys), ...Object.values(right)].join("|")));
 });
 
-test("an expired certificate is reported as such, with the remedy", async () => {
+test("an expired certificate is reported, along with the fix", async () => {
   const read = (name: string) => readFileSync(join(three.directory, "../../hosts/authority", name), "utf8");
   const { key, certificate } = await createIdentity({
     name: THREE,
@@ -73,7 +73,7 @@ test("an expired certificate is reported as such, with the remedy", async () => 
   await expect(cluster.promote(THREE)).rejects.toMatchObject({ code });
 });
 
-test("a certificate of another authority is named, with the remedy", async () => {
+test("a certificate from a different CA is reported, along with the fix", async () => {
   const [authority, tls] = [join(three.directory, "other"), join(three.directory, "tls")];
   await three.kill();
   await ensureAuthority(authority, "another");

@@ -1,4 +1,6 @@
-/** What the installers do with a backup job or a folder that is already there. No host runs. */
+/**
+ * Tests how the installers handle an existing backup job or backup directory. These tests don't start a host.
+ */
 import { once } from "node:events";
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import promises from "node:fs/promises";
@@ -24,7 +26,7 @@ beforeEach(() => {
 
 const place = () => ({ folder: machine.disk, mount: machine.disk });
 
-/** Leaves a server that has never started, and a backup of it as release 0.7.0 writes it. */
+/** Installs a server without starting it, and writes a backup of it in the format of release 0.7.0. */
 async function installServer(): Promise<void> {
   machine.after = (command) => {
     if (command.startsWith("systemctl")) throw new Error("interrupted");
@@ -37,7 +39,7 @@ async function installServer(): Promise<void> {
   await writePrivate(machine.disk, { "backup.jsonl": JSON.stringify({ type: "export", cluster_id }) });
 }
 
-test("no installer replaces the job of another cluster", async () => {
+test("neither installer replaces another cluster's backup job", async () => {
   const { root, paths, disk } = machine;
   const port = await freePort();
   const refusing = createServer((_, response) =>
@@ -61,7 +63,7 @@ test("no installer replaces the job of another cluster", async () => {
   expect(contentsOf(root)).toEqual(before);
 });
 
-test("a job that has failed does not pass because another machine has renewed the folder", async () => {
+test("a failed job isn't reported as successful just because another machine has updated the backup", async () => {
   let backups = 0;
   const failing = { ...machine, run: () => Promise.reject(new Error("the job has failed")) };
   await expect(runBackupJob(failing, machine.disk, "No backup.", async () => ++backups)).rejects.toThrow(
@@ -69,7 +71,7 @@ test("a job that has failed does not pass because another machine has renewed th
   );
 });
 
-test("a job that cannot save the server's settings fails, and says so", async () => {
+test("the job fails with an explanation if it can't save the server's settings", async () => {
   await installServer();
   await printedBy(() => installBackupJob(machine, place()));
   // With a `-` before the command, systemd would ignore its failure.
@@ -89,7 +91,7 @@ test("the job doesn't replace another program's server.json", async () => {
   expect(readFileSync(path, "utf8")).toBe(theirs);
 });
 
-test("an upgrade says that the folder keeps one backup, until it is told otherwise", async () => {
+test("an upgrade warns that only one backup is kept, until --keep has been set", async () => {
   await installServer();
   const upgrade = () => printedBy(() => installBackupJob(machine, place()));
   expect(await upgrade()).toMatch(/keeps only its newest backup.* backup '.*100% backup' --keep 7/);

@@ -194,7 +194,7 @@ test(
     }
     await expect(install(spare, { restore: disk })).rejects.toThrow("is a rehearsal");
     await expect(sudo(spare, "backup", disk)).rejects.toThrow("is a rehearsal");
-    // Production's tokens work at the rehearsal too, from any machine.
+    // Production tokens are also valid on the rehearsal server, from any machine.
     const env = { ...credentialVariables(production.paths.job), TROIKA_URL: read(spare.paths.admin, "url") };
     await expect(
       promisify(execFile)(process.execPath, [...LAUNCHER, "backup", disk], { env }),

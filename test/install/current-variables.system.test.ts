@@ -1,4 +1,7 @@
-/** Which reports of the members admit a host. The reports are given here; joining.system.test.ts has real hosts. */
+/**
+ * Tests how a joining host's settings are compared with those that the members report. The reports are
+ * stubbed; joining.system.test.ts uses real hosts.
+ */
 import { expect, test } from "vitest";
 import type { HostLink } from "../../cli/install/cluster-link.ts";
 import { differenceFrom } from "../../cli/install/current-variables.ts";
@@ -11,7 +14,10 @@ const OF_0_7_0 = { tokens_digest: digest };
 const equal = { settings: sharedSettings(configurationIn("none", {})), shared_tokens_digest: digest };
 const longer = { ...equal, settings: { ...equal.settings, RETENTION_MS: "9000000000" } };
 
-/** Each member gives its reports in turn, and repeats the last one. With undefined, it is silent. The third has no vote. */
+/**
+ * Runs `differenceFrom` against stub members. Each returns its reports in order and then repeats the last;
+ * undefined means no response. The third member is a learner.
+ */
 function differenceBeside(...reports: (object | undefined)[][]) {
   const members = reports.map((_, nth) => ({ name: `coordinator-${nth + 1}`, address: `${nth}` }));
   async function observe({ address }: { address: string }) {
@@ -27,21 +33,21 @@ function differenceBeside(...reports: (object | undefined)[][]) {
   );
 }
 
-test.concurrent("members of 0.7.0 alone admit no host, because they do not show their retention", async () => {
+test.concurrent("a host can't join if only 0.7.0 members respond, because they don't report their retention", async () => {
   expect(await differenceBeside([OF_0_7_0], [OF_0_7_0], [undefined])).toContain("install this version there");
   expect(await differenceBeside([OF_0_7_0], [equal], [undefined])).toBeUndefined();
 });
 
-test.concurrent("a learner alone admits no host", async () => {
+test.concurrent("a host can't join if only a learner responds", async () => {
   expect(await differenceBeside([undefined], [undefined], [equal])).toContain("must confirm");
 });
 
-test.concurrent("a member's objection stands until that member agrees", async () => {
+test.concurrent("a member's mismatch blocks the join until that member reports matching settings", async () => {
   expect(await differenceBeside([equal], [longer, undefined])).toContain("2 has a different RETENTION_MS");
   expect(await differenceBeside([equal], [longer, undefined, equal])).toBeUndefined();
 });
 
-test.concurrent("a member whose file is wrong admits no host", async () => {
+test.concurrent("a host can't join while a member's variables.json is invalid", async () => {
   const wrong = { ...equal, pending: { changed: [], is_wrong: true } };
   expect(await differenceBeside([equal], [wrong])).toContain("coordinator-2 are invalid");
 });

@@ -1,6 +1,7 @@
 /**
- * A machine whose root is a folder. In place of systemd, it runs the commands of the installed units as the user of the test.
- * Users, sandboxes, timers and boots need the real thing: `npm run trial -- install`.
+ * A simulated machine whose root is a temporary directory. It stands in for systemd by running the installed
+ * units' commands as the current user. Service users, sandboxing, timers and reboots need real systemd, and
+ * are covered by `npm run trial -- install`.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -25,17 +26,17 @@ import { type Paths, pathsIn } from "../../cli/system/paths.ts";
 
 export interface FolderMachine extends Machine {
   readonly paths: Paths;
-  /** A folder on a mounted disk. */
+  /** A directory that appears to be a separately mounted disk. */
   readonly disk: string;
-  /** All that other users could see: the arguments of programs, and the logs. */
+  /** Everything that other local users could see: command lines, unit files and logs. */
   readonly visible: string[];
-  /** It is called after each program, and throws to interrupt the installer. */
+  /** A hook that runs after each external command. Throw from it to interrupt the installer. */
   after: (command: string) => unknown;
   stop(unit: string): Promise<void>;
   remove(): Promise<void>;
 }
 
-/** Runs a host's directory in place of `troika serve`. */
+/** A replacement for `troika serve`, which starts and stops the host in a given directory. */
 export interface HostRunner {
   start(directory: string): Promise<void>;
   stop(directory: string): Promise<void>;
@@ -118,7 +119,7 @@ export function folderMachine({ runner }: { readonly runner?: HostRunner } = {})
   return machine;
 }
 
-/** Returns all that `action` prints. */
+/** Runs `action` and returns its console output. */
 export async function printedBy(action: () => Promise<void>): Promise<string> {
   const lines: string[] = [];
   const spies = (["log", "error"] as const).map((name) =>

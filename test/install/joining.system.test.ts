@@ -1,4 +1,4 @@
-/** The life of three installed hosts, with real processes, a real bucket and backups. */
+/** Tests the lifecycle of three installed hosts, with real processes, a real bucket and backups. */
 import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -61,7 +61,10 @@ describe.skipIf(!hasS3())("three hosts", async () => {
     return (await troika(...args)).output;
   }
 
-  /** Returns the invitation's copy on the machine `to`, whose address ends with `nth`. */
+  /**
+   * Creates an invitation for the address 127.0.0.`nth`, copies it to the machine `to`, and returns the
+   * copy's path.
+   */
   async function invite(from: FolderMachine, name: string, nth: number, to: FolderMachine): Promise<string> {
     const [out, copy] = [from, to].map(({ root }) => join(root, `host-${++folders}`)) as [string, string];
     const invited = { name, address: `https://127.0.0.${nth}:${publicPort + 1_000}` };
@@ -176,7 +179,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       await eventually("one member's longer retention counts before its restart", () =>
         expectRefusal(fourth, { directory, dryRun: true }, "Restart coordinator-2").then(() => true),
       );
-      // Here every member is about to have another retention than it shows, and so has the invitation.
+      // Now every member has a pending retention change, and the invitation's retention also differs from
+      // what they report.
       const first_before = read(first.paths.variables);
       writeFileSync(
         first.paths.variables,
@@ -222,7 +226,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       await second.stop(UNIT);
       await expect(install(third, { directory })).rejects.toThrow(`${TWO} is not responding`);
       expect((await clientAt(first).cluster.get()).voters).toBe(1);
-      // `token --file` advises such a copy, which must not keep a token alive beyond its host.
+      // `token --file` suggests copying this file between hosts. That must not let a host's own tokens
+      // outlive it.
       writeFileSync(second.paths.variables, read(third.paths.variables));
       await install(second);
       expect(read(second.paths.variables).match(/[\w-]+-coordinator-\d/g)).toEqual([
@@ -235,7 +240,8 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       const checking = vi.spyOn(Eviction.prototype, "check");
       const spy = vi.spyOn(HostLink.prototype, "observe");
       onTestFinished(() => void vi.restoreAllMocks());
-      // This check precedes each comparison, so the variables begin to differ between the first and the second.
+      // `check` runs before each comparison of the settings, so this changes them between the first
+      // comparison and the second.
       let checks = 0;
       checking.mockImplementation(function (this: Eviction, own) {
         const shorter = current.replace('"S3_URL"', '"RETENTION_MS": "60000", "S3_URL"');
@@ -245,7 +251,7 @@ describe.skipIf(!hasS3())("three hosts", async () => {
       await expect(install(third, { directory })).rejects.toThrow("a different RETENTION_MS");
       checking.mockRestore();
       writeFileSync(third.paths.variables, current);
-      // The second host gets no vote while it starts, and so shows no variables.
+      // The second host must not be promoted while it is starting and can't report its settings.
       let [silences, voters] = [0, 0];
       spy.mockImplementation(async function (this: HostLink, to, what) {
         if (what !== "overview" || to.name !== TWO || ++silences > 15) return observe.call(this, to, what);

@@ -1,4 +1,7 @@
-/** Full or absent disks, and repeated or simultaneous commands, lose no key, token or backup. No host runs. */
+/**
+ * Tests that no key, token or backup is lost when a disk is full or missing, or when commands are rerun or
+ * run concurrently. These tests don't start a host.
+ */
 import { spawnSync } from "node:child_process";
 import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -72,7 +75,9 @@ afterEach(() => {
   return machine.remove();
 });
 
-/** Gives the host a certificate for clients. Returns the address of a server that shows it. */
+/**
+ * Gives the host a public certificate, starts a stub server that presents it, and returns that server's URL.
+ */
 async function withPublicCertificate(listener: RequestListener): Promise<string> {
   const { root, paths } = machine;
   await issueCertificate(paths.authority, root, { replica: "public", hostname: "127.0.0.1" });
@@ -119,14 +124,17 @@ function markRestored(old_urls: string[]): Promise<void> {
   });
 }
 
-test.each(["ca.pem", "cluster.key"])("an upgrade makes no new keys if %s is missing", async (name) => {
-  rmSync(join(machine.paths.authority, name));
-  const before = contentsOf(machine.root);
-  expect(await install()).toContain(`is missing ${name}`);
-  expect(contentsOf(machine.root)).toEqual(before);
-});
+test.each(["ca.pem", "cluster.key"])(
+  "an upgrade doesn't generate new keys if %s is missing",
+  async (name) => {
+    rmSync(join(machine.paths.authority, name));
+    const before = contentsOf(machine.root);
+    expect(await install()).toContain(`is missing ${name}`);
+    expect(contentsOf(machine.root)).toEqual(before);
+  },
+);
 
-test("the backup keeps an authority that the server has lost", async () => {
+test("the backup retains the CA after the server has lost it", async () => {
   const before = read(machine.disk, "server.json");
   rmSync(machine.paths.authority, { recursive: true });
   await completeBackup(machine.paths);
@@ -150,7 +158,7 @@ test.runIf(process.platform === "linux")("a full disk leaves no settings or keys
   expect(contentsOf(machine.paths.hosts)).toEqual(before);
 });
 
-test.runIf(process.platform === "linux")("tokens that are made at the same time are all valid", async () => {
+test.runIf(process.platform === "linux")("tokens that are created concurrently are all saved", async () => {
   const file = machine.paths.variables;
   await printedBy(async () => {
     await Promise.allSettled(
@@ -164,7 +172,7 @@ test.runIf(process.platform === "linux")("tokens that are made at the same time 
   ).toEqual(["admin", "b", "c", "d"]);
 });
 
-test("a restore can be repeated after the first backup has made its export a generation, or has replaced it", async () => {
+test("a restore can be rerun after a new backup has archived or replaced its export", async () => {
   const { root, disk } = machine;
   const plan = () => planInstallation(root, { restore: disk, backupTo: disk });
   await markRestored([]);
@@ -189,7 +197,7 @@ test("a server that was restored from a surviving host's export takes over the u
 });
 
 test.each(["both have", "a proxy has"])(
-  "a restored server tells itself from the old one if %s the operator's certificate",
+  "a restored server distinguishes itself from the old one when %s the public certificate",
   async (who) => {
     let answering = "old";
     const health = (founding_id: string) => JSON.stringify({ raft: { role: "leader", founding_id } });
@@ -213,7 +221,7 @@ test.each(["both have", "a proxy has"])(
   },
 );
 
-test("a backup on the host's disk leaves the room that the log needs", async () => {
+test("a backup on the host's disk leaves enough space for the Raft log", async () => {
   const large = {
     type: "file",
     record: { ...record, file_id: randomUUID(), bytes: 2 ** 20, part_bytes: 2 ** 20 },
@@ -230,7 +238,7 @@ test("a backup on the host's disk leaves the room that the log needs", async () 
     syncBuiltinESMExports();
   });
   const last = read(machine.disk, "backup.jsonl");
-  // First the export does not fit, and then its file.
+  // With the first value, the export doesn't fit. With the second, its file doesn't.
   for (disk.bavail of [1e6, 2e6])
     await expect(troika("backup", machine.disk, "--url", url)).rejects.toThrow(
       "disk space that the host needs",
@@ -238,13 +246,13 @@ test("a backup on the host's disk leaves the room that the log needs", async () 
   expect(read(machine.disk, "backup.jsonl")).toBe(last);
 });
 
-test("an installation waits for another one, but not for a lock that any user can take", async () => {
+test("an installation is blocked by another installation, but not by a lock that any user can take", async () => {
   onTestFinished(await lockOneOf([`install-${machine.root.slice(-64)}`], new AbortController().signal));
   const second = () => expect(perform(machine, [])).rejects.toThrow("Another installation");
   await printedBy(() => perform(machine, [["First", second]]));
 });
 
-test("a killed command leaves no lock in the way", async () => {
+test("a killed command leaves no stale lock", async () => {
   const file = machine.paths.variables;
   const before = readdirSync(machine.paths.host);
   const script = `import { withTokensLocked } from "./cli/tokens/secrets-file.ts";
@@ -254,7 +262,7 @@ test("a killed command leaves no lock in the way", async () => {
   expect(readdirSync(machine.paths.host)).toEqual(before);
 });
 
-test("the advice for the hosts' variables begins with the hosts", async () => {
+test("the instructions for variables.json cover self-hosted machines before Cloudflare", async () => {
   const options = {
     name: "a",
     role: "prover",
@@ -267,13 +275,13 @@ test("the advice for the hosts' variables begins with the hosts", async () => {
   expect(output).toMatch(/On self-hosted machines[\s\S]*On Cloudflare/);
 });
 
-test("the id of an export leads to no path outside the backup", async () => {
+test("an export ID can't be used to write outside the backup directory", async () => {
   saveExport(head(cluster_id, "/../../x"));
   await troika("backup", machine.disk, "--url", await exporting(head(cluster_id, "next")));
   expect(existsSync(join(machine.disk, "../x"))).toBe(false);
 });
 
-test("the files of failed backups do not pile up, and those of the last backup stay", async () => {
+test("files from failed backups are cleaned up, and those of the last backup are kept", async () => {
   const [last, leftover, next] = [randomUUID(), randomUUID(), randomUUID()];
   for (const id of [last, leftover]) {
     mkdirSync(join(machine.disk, "files", id), { recursive: true });

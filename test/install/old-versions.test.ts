@@ -1,4 +1,7 @@
-/** The deletion of old versions, in a directory that stands for a machine. `npm run trial -- install` runs it under systemd. */
+/**
+ * Tests deleting old versions, using a directory as the machine's root. `npm run trial -- install` covers the
+ * same under systemd.
+ */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -26,7 +29,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-test("an unused version is deleted, but no copied Node, no other directory and no target of a link", async () => {
+test("an unused version is deleted, but the copied Node, unrelated directories and symlink targets are kept", async () => {
   const others = ["troika", "troika-0.8.0", `${OLD}.saved`, "node_modules"];
   for (const name of others) write(`usr/local/lib/${name}/package.json`);
   write("data/package.json");
@@ -62,7 +65,7 @@ test("an incomplete version is kept while tar may still be unpacking it", async 
   expect(await cleanUp()).toContain("Deleted");
 });
 
-test("nothing is deleted if the processes cannot be seen", async () => {
+test("nothing is deleted if /proc is unavailable", async () => {
   rmSync(join(root, "proc/self"), { recursive: true });
   expect(await cleanUp()).toContain("an old version was not deleted");
   expect(versions()).toContain(OLD);

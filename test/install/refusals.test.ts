@@ -1,4 +1,7 @@
-/** What the installer refuses, the names in a certificate, and the folders of `token --out`. No server runs. */
+/**
+ * Tests the installer's precondition checks, the names in certificates, and the directories that
+ * `token --out` writes. These tests don't start a server.
+ */
 import { X509Certificate } from "node:crypto";
 import { chmodSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -34,7 +37,7 @@ async function withoutChange(options: InstallOptions): Promise<string> {
   return said;
 }
 
-test("without root, without systemd, or with a Node of one user, the installer says what to do", () => {
+test("the installer explains what to do without root, without systemd, or with a per-user Node", () => {
   const facts = { uid: 0, hasSystemd: true, execPath: "/bin/sh", installation: "/usr" };
   expect(() => requireInstallable({ ...facts, uid: 1_000 })).toThrow("with sudo");
   expect(() => requireInstallable({ ...facts, hasSystemd: false })).toThrow("your own service manager");
@@ -42,7 +45,7 @@ test("without root, without systemd, or with a Node of one user, the installer s
   expect(() => requireInstallable({ ...facts, installation: at("troika") })).toThrow("npm install -g");
 });
 
-test("the services get a path to Node that outlasts its upgrades", () => {
+test("services use a Node path that survives Node upgrades", () => {
   const revision = at("snap/node/101/bin/node");
   mkdirSync(dirname(revision), { recursive: true });
   writeFileSync(revision, "");
@@ -52,7 +55,7 @@ test("the services get a path to Node that outlasts its upgrades", () => {
   expect(lastingNode("/usr/bin/node-24")).toBe("/usr/bin/node-24");
 });
 
-test("a host's certificate lasts at most the 825 days that Apple allows, with its last second", async () => {
+test("a host's certificate stays within Apple's 825-day limit, counting its last second", async () => {
   await troika("hosts", "init", at("hosts"), "--name", "coordinator-1=https://127.0.0.1:9443");
   const { validFromDate, validToDate } = new X509Certificate(
     readFileSync(at("hosts/coordinator-1/tls/host.pem")),
@@ -68,7 +71,7 @@ test("a dry run shows the steps", async () => {
   expect(await withoutChange({ dryRun: true, backupTo: at("var/backups") })).toContain("on the same disk");
 });
 
-test("a backup needs its disk, and a folder that is safe to use", async () => {
+test("--backup-to requires a mounted disk and a safe directory", async () => {
   writeFileSync(
     at("etc/fstab"),
     `# A comment\r\nUUID=1\t${at("srv").replaceAll(" ", "\\040")}/\text4 nofail\r\n`,
@@ -101,7 +104,7 @@ test("no new cluster is created over data, or while the server's disk is missing
 });
 
 test.each(["", "https://a.example", "a.example:8443", "a.example/b", "a b", "a,b", "0.0.0.0"])(
-  "%j is no public name",
+  "rejects %j as a public name",
   (name) => {
     expect(() => withPublicName(name)).toThrow("--public-name is");
   },
@@ -152,7 +155,7 @@ test("a host behind NAT listens on its own addresses, and its certificate and cr
   expect(readCredentials(out)).toEqual(credentials);
 });
 
-test("`token --out` takes the address of another cluster, and makes no token that it cannot save", async () => {
+test("`token --out` accepts another cluster's URL, and doesn't create a token that it can't save", async () => {
   const token = (...args: readonly string[]) => troika("token", "--file", at("tokens.json"), ...args);
   const url = ["--url", "https://troika.example"];
   await token("a", "prover", "--circuits", "range-*", "--out", at("a"), ...url);
@@ -167,7 +170,7 @@ test("`token --out` takes the address of another cluster, and makes no token tha
   });
 });
 
-test("root installs no backup job into a folder that a service could change", async () => {
+test("the backup job isn't installed for a directory that a service could modify", async () => {
   mkdirSync(join(machine.disk, "generations"));
   chmodSync(join(machine.disk, "generations"), 0o777);
   expect(await withoutChange({ backupTo: machine.disk })).toContain("a service could change");

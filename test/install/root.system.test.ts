@@ -1,4 +1,7 @@
-/** Root works in folders that a service can write, and does not lend the service its rights. */
+/**
+ * Tests that a service can't gain root's privileges when root runs commands in a directory that the service
+ * can write to.
+ */
 import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -27,7 +30,7 @@ import { freePort } from "../support/ports.ts";
 
 const SERVICE = 987;
 
-describe.runIf(process.getuid?.() === 0)("root", () => {
+describe.runIf(process.getuid?.() === 0)("running as root", () => {
   let cwd: string;
   const at = (path: string) => join(cwd, path);
   const troika = (line: string, env: NodeJS.ProcessEnv = {}) =>
@@ -41,7 +44,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
   });
   afterEach(() => rmSync(cwd, { recursive: true }));
 
-  test("changes no file of its own through a service's link", () => {
+  test("doesn't modify root's files through a service's symlink", () => {
     writeFileSync(at("private/a.json"), "{}");
     symlinkSync(at("private/a.json"), at("service/variables.json"));
     symlinkSync(at("private"), at("service/folder"));
@@ -54,7 +57,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     }
   });
 
-  test("leaves the tokens to the service, and the credentials to the user of sudo", () => {
+  test("makes the service the owner of the token file, and the sudo user the owner of the credentials", () => {
     const sudo = { SUDO_UID: "1234", SUDO_GID: "1234" };
     troika("token a prover --file service/variables.json --out a --url https://troika.example", sudo);
     expect(["service/variables.json", "a", "a/token"].map((path) => statSync(at(path)).uid)).toEqual([
@@ -65,17 +68,20 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     expect(readdirSync(at("a")).sort()).toEqual([".gitignore", "token", "url"]);
   });
 
-  test.each(["serve service", "backup service --state private"])("leaves `%s` to the service", (line) => {
-    const { stderr } = troika(line, { SUDO_UID: "1234" });
-    expect(stderr).toContain(`sudo -u '#${SERVICE}'`);
-    expect(readdirSync(at("service"))).toEqual([]);
-  });
+  test.each(["serve service", "backup service --state private"])(
+    "refuses `%s`, and suggests running it as the service",
+    (line) => {
+      const { stderr } = troika(line, { SUDO_UID: "1234" });
+      expect(stderr).toContain(`sudo -u '#${SERVICE}'`);
+      expect(readdirSync(at("service"))).toEqual([]);
+    },
+  );
 
   test.each([
     ["all users", 0o777, 0],
     ["a service's group", 0o770, SERVICE],
     ["all users, like /tmp", 0o1777, 0],
-  ])("creates no file of tokens in a folder that is open to %s", (_, mode, group) => {
+  ])("doesn't create a token file in a directory that is writable by %s", (_, mode, group) => {
     chownSync(at("service"), 0, group);
     chmodSync(at("service"), mode);
     const { stderr } = troika("token a operator --file service/a.json", { SUDO_UID: "1234" });
@@ -83,7 +89,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     expect(readdirSync(at("service"))).toEqual([]);
   });
 
-  test("imports a service's folder with its own token, but reads nothing through a link there", async () => {
+  test("imports a service's directory with root's token, but doesn't follow its symlinks to root's files", async () => {
     const received: unknown[] = [];
     const server = createServer(({ headers }, response) => {
       received.push(headers.authorization);
@@ -109,7 +115,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     expect(received).toContain("Bearer secret");
   });
 
-  test("finds no local cluster that another user has described", () => {
+  test("ignores a local cluster whose state belongs to another user", () => {
     vi.stubEnv("SUDO_UID", "1234");
     onTestFinished(() => void vi.unstubAllEnvs());
     takeLock(at("service/3"), { router_url: "http://127.0.0.1:1", members: [], log_directory: cwd });
@@ -120,7 +126,7 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     expect(found).toEqual([0, 0, 1, 1]);
   });
 
-  test("writes no invitation into a service's folder", async () => {
+  test("doesn't write an invitation to a service's directory", async () => {
     const machine = { root: cwd, node: process.execPath, run: async () => "" };
     const invited = { name: "coordinator-2", address: "https://127.0.0.2:9443" };
     await expect(inviteHost(machine, { invited, out: at("service/host-2") })).rejects.toThrow(
@@ -128,13 +134,13 @@ describe.runIf(process.getuid?.() === 0)("root", () => {
     );
   });
 
-  test("moves no files through a service's link", () => {
+  test("doesn't move files through a service's symlink", () => {
     writeFileSync(at("private/host.json"), "{}");
     symlinkSync(at("private"), at("service/host"));
     expect(troika("hosts move-files service/host").stderr).toContain("doesn't have permission");
   });
 
-  test("uses no cache of compiled code that a service has created", () => {
+  test("doesn't use a compile cache that a service has created", () => {
     const cache = at("private/node-compile-cache-0");
     mkdirSync(cache, { mode: 0o700 });
     for (const owner of [SERVICE, 0]) {

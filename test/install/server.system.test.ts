@@ -1,4 +1,4 @@
-/** The life of one server, with real hosts, pools and backups. */
+/** Tests the lifecycle of a single server, with real hosts, pools and backups. */
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";

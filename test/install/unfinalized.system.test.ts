@@ -1,4 +1,4 @@
-/** The installer on a server whose cluster the last release has founded. */
+/** Tests the installer on a cluster that was bootstrapped by an earlier release. */
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";

@@ -1,5 +1,6 @@
 /**
- * Runs the test that must find a fault, in a process of its own, because a fault can cause an endless loop.
+ * Runs the test that should detect an injected fault. Each run has its own process, because a fault can cause
+ * an infinite loop.
  */
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -13,7 +14,7 @@ import type { Killer, Mutation } from "./mutation.ts";
 export type Attempt =
   | { readonly type: "killed"; readonly by: string }
   | { readonly type: "survived" }
-  /** No result: no test ran, or it did not end in time. */
+  /** The attempt was inconclusive, because no test ran or the run timed out. */
   | { readonly type: "failed"; readonly why: string };
 
 export interface Finding {
@@ -42,24 +43,30 @@ interface Report {
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const FAULT_LIMIT_MS = 180_000;
-/** A run without a fault has the tests of many faults, and ends by itself. */
+/**
+ * The timeout for the baseline run. It is longer, because that run includes the tests for many faults and
+ * isn't expected to hang.
+ */
 const SOUND_LIMIT_MS = 1_800_000;
 
 /** Many tests mostly wait, so three runs keep two cores busy. */
 export const AT_ONCE = 3;
-/** Each run has ports of its own. A test that lost its port would seem to have found the fault. */
+/**
+ * Each run has its own block of ports. Otherwise, a port conflict could fail a test and look like a detected
+ * fault.
+ */
 const freePortBlocks = Array.from(
   { length: AT_ONCE },
   (_, nth) => Number(process.env.FIRST_PORT_BLOCK ?? 0) + nth,
 );
 
-/** The runs share the code that Node has compiled, and the Workers that have no fault. */
+/** The runs share Node's compile cache and the unmutated Worker bundles. */
 const CACHES = {
   NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
   [BUNDLES]: directoryEndsWithUs(mkdtempSync(join(tmpdir(), "troika-bundles-"))),
 };
 
-/** Runs Node in the project and returns its output. Throws if it does not end in time. */
+/** Runs Node in the project's root, and returns its exit code and output. Throws on a timeout. */
 function node(args: readonly string[], mutation?: string): Promise<Exit> {
   const block = freePortBlocks.pop();
   if (block === undefined) throw new Error(`more than ${AT_ONCE} runs at once`);
@@ -67,7 +74,7 @@ function node(args: readonly string[], mutation?: string): Promise<Exit> {
     cwd: ROOT,
     env: { ...CACHES, ...process.env, FIRST_PORT_BLOCK: `${block}`, MUTATION: mutation },
     stdio: ["ignore", "pipe", "pipe"],
-    // A process group, so that its workers end with it.
+    // Use a separate process group, so that we can kill its workers too.
     detached: true,
   });
   groupEndsWithUs(child);
@@ -92,7 +99,7 @@ function node(args: readonly string[], mutation?: string): Promise<Exit> {
   }).finally(() => freePortBlocks.push(block));
 }
 
-/** The tests of `files` whose full name matches `pattern`, if given. */
+/** Runs the tests in `files` and returns their results. `pattern` filters them by full name. */
 async function vitest(
   files: readonly string[],
   pattern?: RegExp,
@@ -122,7 +129,7 @@ async function vitest(
   }
 }
 
-/** Matches the titles under which the tests of a `killer` run. */
+/** Converts a killer's title to a regular expression, in which placeholders such as `%s` match any text. */
 export function patternOf(title: string): RegExp {
   const literal = title.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
   return new RegExp(`${literal.replace(/%[sidj]|\\\$[a-z_]+/g, ".+")}$`);
@@ -150,7 +157,7 @@ export async function unsound(killers: readonly Killer[]): Promise<readonly stri
   return complaints;
 }
 
-/** The first of the first `seeds` runs of the simulation that breaks an invariant. */
+/** Runs the simulator with up to `seeds` seeds, and returns the first invariant violation, if any. */
 export async function sought(seeds: number, mutation?: Mutation): Promise<Finding> {
   if (seeds === 0) return {};
   const { code, output } = await node([
@@ -162,7 +169,7 @@ export async function sought(seeds: number, mutation?: Mutation): Promise<Findin
   return JSON.parse(output) as Finding;
 }
 
-/** Whether the simulation finds a fault. A run that does not end counts as found. */
+/** Like `sought`, but a crash or a timeout also counts as detecting the fault. */
 export async function found(seeds: number, mutation: Mutation): Promise<Finding> {
   try {
     return await sought(seeds, mutation);

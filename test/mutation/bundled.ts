@@ -1,4 +1,4 @@
-/** Puts the fault that `MUTATION` names into a Worker that a test builds for workerd. */
+/** Injects the fault selected by `MUTATION` into Workers that tests build for workerd. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Plugin } from "esbuild";

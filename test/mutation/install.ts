@@ -1,6 +1,6 @@
 /**
- * Puts a fault into the code while it is loaded. Must be called before that code is imported, so that has to
- * be imported dynamically. No file changes.
+ * Injects a fault through a module loader hook, without modifying any file. The hook must be installed before
+ * the target module is loaded, so import that module dynamically.
  */
 import { registerHooks } from "node:module";
 import { mutationNamed } from "./faults/index.ts";
@@ -8,7 +8,10 @@ import { mutated } from "./mutation.ts";
 
 const ROOT = new URL("../../", import.meta.url).href;
 
-/** Throws if there is no such mutation. Loading its file throws if the text is not found exactly once. */
+/**
+ * Installs the loader hook for a mutation. Throws if the ID is unknown. Importing the target file throws
+ * unless the text to replace occurs exactly once.
+ */
 export function install(id: string): void {
   const mutation = mutationNamed(id);
   registerHooks({

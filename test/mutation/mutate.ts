@@ -1,7 +1,7 @@
 /**
- * `npm run mutate [-- --only ID,ID] [--seeds N]`: puts each fault into the code and
- * fails unless the test named for it fails. With `--seeds`, the simulation also runs with each fault, for
- * information only.
+ * `npm run mutate [-- --only ID,ID] [--seeds N]` injects each fault in turn, and fails unless the fault's
+ * designated test catches it. With `--seeds`, it also runs the simulator with each fault, for information
+ * only.
  */
 import { parseArgs } from "node:util";
 import { AT_ONCE, attempt, found, unsound } from "./attempts.ts";

@@ -1,23 +1,26 @@
 /**
- * A fault in the code: a text that is replaced by another, and the test that must fail then. The text must
- * occur exactly once, so that a mutation which no longer fits the code is an error.
+ * A deliberate bug: a text replacement in one file, and the test that must catch it. `before` must occur
+ * exactly once, so that a mutation that no longer matches the code is reported as an error.
  */
 export interface Mutation {
   readonly id: string;
-  /** Numbers of the traps in `test/raft/README.md` to which it belongs, for faults in the core. */
+  /** For faults in the Raft core, the numbers of the related traps in `test/raft/README.md`. */
   readonly traps?: readonly number[];
-  /** A description of the fault; outside the core, of what a user would see. */
+  /** A description of the fault. Outside the Raft core, it describes the symptom that a user would see. */
   readonly fault: string;
-  /** In `src`, `worker-sim` or `drop-in`; the path starts at the project's folder. */
+  /** The file to mutate, relative to the project's root. */
   readonly file: string;
   readonly before: string;
   readonly after: string;
   readonly killer: Killer;
 }
 
-/** What must fail once the fault is in. */
+/** The check that must fail when the fault is injected. */
 export type Killer =
-  /** A test by its file's path from the project's folder, and its title in the source; `%s` matches any text. */
+  /**
+   * A test, identified by its path from the project's root and its title as written in the source. `%s`
+   * matches any text.
+   */
   | { readonly type: "test"; readonly file: string; readonly title: string }
   /** One of the first `seeds` runs of the simulation. */
   | { readonly type: "simulator"; readonly seeds: number };
@@ -26,7 +29,7 @@ export function test(file: string, title: string): Killer {
   return { type: "test", file, title };
 }
 
-/** The source with the fault. Throws unless `before` occurs exactly once. */
+/** Applies a mutation to `source`. Throws unless `before` occurs exactly once. */
 export function mutated(source: string, { id, file, before, after }: Mutation): string {
   const parts = source.split(before);
   if (parts.length !== 2) {

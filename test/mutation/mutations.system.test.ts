@@ -1,6 +1,6 @@
 /**
- * Checks that all mutations fit the code, and that their tests exist. `npm run mutate` checks that the tests
- * find the faults; it is too slow to run here.
+ * Checks that every mutation still matches the code and refers to an existing test. `npm run mutate` checks
+ * that the tests catch the faults, which is too slow to do here.
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -8,14 +8,17 @@ import { mutations } from "./faults/index.ts";
 import { mutated } from "./mutation.ts";
 
 const TRAPS = 47;
-/** Reuse of an id after its storage was deleted: the core gets its id from the host. */
+/**
+ * Traps that can't be injected into the Raft core. Trap 43 is reusing an ID after its storage was deleted,
+ * but IDs are assigned by the code that hosts the core.
+ */
 const TRAPS_OF_THE_HOST = [43];
 
 function textOf(path: string): string {
   return readFileSync(new URL(path, import.meta.url), "utf8");
 }
 
-test("every fault has a unique id, fits its file, and names a test that exists", () => {
+test("every fault has a unique ID, matches its source file, and refers to an existing test", () => {
   expect(new Set(mutations.map(({ id }) => id)).size).toBe(mutations.length);
   const occursOnce = (file: string, text: string) => textOf(`../../${file}`).split(text).length === 2;
   const unfit = mutations.filter(({ file, before, after }) => before === after || !occursOnce(file, before));

@@ -10,7 +10,10 @@ export interface Row {
   readonly finding?: Finding;
 }
 
-/** The seed that broke an invariant; `–` if none did, `!` if a run did not end. */
+/**
+ * Formats the seed that violated an invariant. Returns `–` if none did, or `!` if the run crashed or timed
+ * out.
+ */
 function seedOf({ seed, invariant }: Finding): string {
   if (seed !== undefined) return `${seed}`;
   return invariant === undefined ? "–" : "!";

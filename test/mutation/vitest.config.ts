@@ -1,4 +1,4 @@
-/** Runs tests with the fault that `MUTATION` names, if any. */
+/** The Vitest configuration that injects the fault selected by `MUTATION`, if any. */
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "vitest/config";
 import { defineConfig } from "vitest/config";
@@ -25,12 +25,13 @@ export default defineConfig({
   plugins: [fault],
   test: {
     include: ["test/**/*.test.ts"],
-    // With shorter limits than in the usual configuration, a slow test would seem to have found the fault.
+    // Keep these timeouts as long as in the regular configuration, or a slow test could look like a detected
+    // fault.
     testTimeout: 120_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 15_000 } },
     maxWorkers: 1,
-    // One failed test has found the fault.
+    // One failing test is enough to detect the fault.
     bail: MUTATION === undefined ? 0 : 1,
   },
 });

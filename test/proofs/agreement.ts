@@ -1,4 +1,5 @@
-// Gives seeded valid and changed Groth16 proofs to noble one by one, and to mcl one by one and in batches.
+// Differential testing of the Groth16 verifiers. It checks seeded valid and tampered proofs with noble, with
+// mcl, and with mcl in batches.
 
 import { bn254 as noble } from "@noble/curves/bn254.js";
 import { mclWasm } from "../../src/dashboard/build.ts";
@@ -16,7 +17,7 @@ import { type Trapdoor, trapdoor } from "./trapdoor.ts";
 export const mcl: Curve = bn254OnMcl(compiled(await mclWasm()));
 
 const { Fr, Fp } = noble.fields;
-/** The twist has Fr.ORDER times their product many points. */
+/** The prime factors of G2's cofactor. The twist's order is their product times Fr.ORDER. */
 export const COFACTOR_PRIMES = [
   10069n,
   5864401n,
@@ -24,7 +25,7 @@ export const COFACTOR_PRIMES = [
   197620364512881247228717050342013327560683201906968909n,
 ];
 
-/** One point of each of these orders. */
+/** For each prime in `COFACTOR_PRIMES`, a point of that order. */
 export const TORSION: readonly Point2[] = COFACTOR_PRIMES.map((prime) => {
   const point = outsideG2(noble).multiplyUnsafe(noble.G2.Point.CURVE().h / prime);
   return point.multiplyUnsafe(Fr.ORDER - 1n).add(point);
@@ -36,7 +37,10 @@ export function preparedVerifier(key: object, curve: Curve): KeyVerifier {
   return verify;
 }
 
-/** As in the router: all take their first step, and then each has its turn. */
+/**
+ * Runs verifications as the router does with concurrent requests: each takes its first step, and then they
+ * finish one by one.
+ */
 export function together<Result>(all: readonly Steps<Result>[]): Result[] {
   return all
     .map((steps) => ({ steps, first: steps.next() }))
@@ -84,7 +88,10 @@ function changes(
   };
 }
 
-/** Returns how many proofs there were of each kind. Throws where verdicts or reasons differ, or a verdict is wrong. */
+/**
+ * Verifies at least `count` random proofs in all three ways, and returns the number of each kind. Throws if a
+ * verdict is wrong, or if the verdicts or reasons differ.
+ */
 export function compareVerifiers(count: number, seed: number): Readonly<Record<string, number>> {
   const random = seeded(seed);
   const circuits = [0, 1, 3, 5].map((signals) => {
@@ -94,7 +101,7 @@ export function compareVerifiers(count: number, seed: number): Readonly<Record<s
   const kinds: Record<string, number> = {};
   for (let done = 0; done < count; ) {
     const { key, prove, oracle, fast } = random.pick(circuits);
-    // Batches without a bad proof, with one change that nothing else gives away, and with many.
+    // A batch has no tampering, a single change that other bad proofs can't help expose, or many changes.
     const changed = random.pick([0, 1, 1, 12, 12]);
     const cases: Case[] = [];
     for (let left = 1 + random.below(20); left > 0; left--) {

@@ -1,4 +1,5 @@
-// mcl and batches against noble, and the work in one step. Work is counted, not timed.
+// Compares mcl and batch verification with noble, and checks how much work each step does. Work is measured
+// in operations rather than time.
 
 import { bls12_381 } from "@noble/curves/bls12-381.js";
 import { bn254 as noble } from "@noble/curves/bn254.js";
@@ -17,18 +18,19 @@ import { trapdoor } from "./trapdoor.ts";
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-test("noble, mcl and batches agree on valid and changed proofs of every kind", () => {
+test("noble, mcl and batch verification agree on valid proofs and every kind of tampering", () => {
   expect(Object.keys(compareVerifiers(200, 1))).toHaveLength(10);
 }, 120_000);
 
-// The check asks whether a homomorphism gives 0, and the twist's group is cyclic. So these four points decide it for all.
-test("the subgroup check by the endomorphism refuses a point of each prime order of the cofactor", () => {
+// The check tests whether a homomorphism maps the point to 0, and the twist's group is cyclic. So if it
+// rejects these four points, it rejects every point outside the subgroup.
+test("the endomorphism subgroup check rejects a torsion point for each prime factor of the cofactor", () => {
   expect(COFACTOR_PRIMES.reduce((product, prime) => product * prime)).toBe(noble.G2.Point.CURVE().h);
   for (const point of TORSION)
     expect(() => parseG2(mcl, g2Text(point), "B")).toThrow("not in its prime-order subgroup");
 });
 
-test("a statement whose sum is infinity is verified", () => {
+test("verifies a proof whose public input terms sum to the point at infinity", () => {
   const { key, prove } = trapdoor(1);
   const signals = [String(bn254.Fr.neg(bn254.Fr.inv(2n)))];
   for (const curve of [bn254, mcl]) {
@@ -60,7 +62,7 @@ function counting(curve: Curve) {
   return { work, counted };
 }
 
-test("waiting proofs share a pairing check up to the bound, also beside one that was abandoned", () => {
+test("queued proofs share a pairing check up to the batch limit, even if one was abandoned", () => {
   const { key, prove } = trapdoor(1);
   const { work, counted } = counting(mcl);
   const verify = preparedVerifier(key, counted);
@@ -70,7 +72,7 @@ test("waiting proofs share a pairing check up to the bound, also beside one that
   expect(work.pairs).toEqual([29 + 3, 3 + 3, 1 + 3]);
 });
 
-test("a lone proof and a full batch do not wait, and a batch with room takes a proof that comes a step later", () => {
+test("a single proof or a full batch runs immediately, while a partial batch accepts a late proof", () => {
   const { key, prove } = trapdoor(1);
   const proof = prove(["7"]);
   function afterThreeSteps(proofs: number) {
@@ -87,7 +89,7 @@ test("a lone proof and a full batch do not wait, and a batch with room takes a p
   expect(work.pairs).toEqual([3 + 3]);
 });
 
-test("a waiting proof counts as decided only if no pairing is left for it", () => {
+test("a queued proof is reported as decided only if it needs no further pairing check", () => {
   const { key, prove } = trapdoor(1);
   const verify = preparedVerifier(key, mcl);
   const decidedBeside = (signal: string) => {
@@ -123,7 +125,7 @@ test.each([
 });
 
 test.each([1, 2, 29])(
-  "in random order and beside abandoned ones, batches of %i give true verdicts",
+  "batches of %i return correct verdicts under random interleaving and abandoned proofs",
   (proofsPerStep) => {
     const random = seeded(proofsPerStep);
     const { key, prove } = trapdoor(1);
@@ -166,7 +168,7 @@ test.each([1, 2, 29])(
   },
 );
 
-test("where steps are slow, a batch closes after 100 ms", () => {
+test("a batch closes after 100 ms if steps are slow", () => {
   const { key, prove } = trapdoor(1);
   const verify = preparedVerifier(key, mcl);
   verify(prove(["7"]), ["7"]).next();
@@ -189,16 +191,19 @@ test("batches shrink after a bad proof, and grow again", () => {
 test.each([
   ["BN254", mcl, noble],
   ["BLS12-381", bls12381, bls12_381],
-] as const)("on %s, two proofs whose errors cancel fail, and the third does not", (_, curve, points) => {
-  const { key, prove } = trapdoor(1, 1, points);
-  const verify = preparedVerifier(key, curve);
-  const { BASE, ZERO } = points.G1.Point;
-  const all = [BASE, BASE.negate(), ZERO].map((error) => {
-    const proof = prove(["5"]);
-    return verify({ ...proof, pi_c: g1Text(g1Of(proof.pi_c, points).add(error)) }, ["5"]);
-  });
-  expect(together(all).map(({ valid }) => valid)).toEqual([false, false, true]);
-});
+] as const)(
+  "on %s, a batch rejects two proofs whose errors cancel out, and accepts a valid third",
+  (_, curve, points) => {
+    const { key, prove } = trapdoor(1, 1, points);
+    const verify = preparedVerifier(key, curve);
+    const { BASE, ZERO } = points.G1.Point;
+    const all = [BASE, BASE.negate(), ZERO].map((error) => {
+      const proof = prove(["5"]);
+      return verify({ ...proof, pi_c: g1Text(g1Of(proof.pi_c, points).add(error)) }, ["5"]);
+    });
+    expect(together(all).map(({ valid }) => valid)).toEqual([false, false, true]);
+  },
+);
 
 test("a key with many signals is checked and used in small steps", () => {
   const { key, prove } = trapdoor(300);
@@ -208,7 +213,7 @@ test("a key with many signals is checked and used in small steps", () => {
     for (;;) {
       work.points = 0;
       const step = steps.next();
-      // Besides A and C.
+      // The two extra points are the proof's A and C.
       expect(work.points).toBeLessThanOrEqual(POINTS_PER_STEP + 2);
       if (step.done) return step.value;
     }

@@ -1,5 +1,6 @@
-// What every circuit owes: an input that is read strictly and in one spelling only, a statement that binds the proof to
-// one task, and messages that never show what is secret. Proofs themselves are in test/worker-sim and test/cluster.
+// Tests the contract of every built-in circuit: inputs are parsed strictly into one canonical form, the
+// statement binds a proof to one task, and error messages never reveal private inputs. Proving is tested in
+// test/worker-sim and test/cluster.
 
 import { describe, expect, test } from "vitest";
 import * as z from "zod";
@@ -25,13 +26,13 @@ function signalsOf(name: string, input: unknown, task_id = TASK): readonly strin
   return atOnce(circuit.statement({ task_id, input: canonical, blinding: newBlinding() })).public_inputs;
 }
 
-/** The sentences of a refusal; none where the input is taken. */
+/** Returns the validation messages for an input, or an empty list if it is valid. */
 function complaints(name: string, input: unknown): readonly string[] {
   const result = validate(circuitOf(name).input, input);
   return result.ok ? [] : (result.problem.errors ?? []).map(({ detail }) => detail);
 }
 
-/** Fields without a description, also those of nested objects. */
+/** Lists the fields that have no description, including those of nested objects. */
 function undescribed({ properties = {} }: z.core.JSONSchema.BaseSchema): readonly string[] {
   return Object.entries(properties).flatMap(([field, schema]) =>
     typeof schema === "object" && schema.description ? undescribed(schema) : [field],
@@ -41,7 +42,7 @@ function undescribed({ properties = {} }: z.core.JSONSchema.BaseSchema): readonl
 describe.each([...circuits.keys()])("%s", (name) => {
   const circuit = circuitOf(name);
 
-  test("takes its sample, and what is canonical is canonical again", () => {
+  test("accepts its sample input, and canonicalization is idempotent", () => {
     const input = sampleOf(name);
     expect(complaints(name, input)).toEqual([]);
     const canonical = circuit.input.parse(input);
@@ -51,7 +52,7 @@ describe.each([...circuits.keys()])("%s", (name) => {
     expect(atOnce(circuit.contradiction(canonical))).toBeUndefined();
   });
 
-  test("states as many canonical signals as it describes, and others for another task", () => {
+  test("produces the declared number of canonical signals, which differ between tasks", () => {
     const input = sampleOf(name);
     const signals = signalsOf(name, input);
     expect(signals).toHaveLength(circuit.signals.length);
@@ -79,7 +80,7 @@ describe.each([...circuits.keys()])("%s", (name) => {
     expect(circuit.description).toMatch(/^[A-Z].*\.$/);
   });
 
-  test("refuses what is no input, and says which field", () => {
+  test("rejects malformed inputs and reports the field", () => {
     for (const wrong of [null, [], "x", 7, {}]) expect(complaints(name, wrong)).not.toEqual([]);
     for (const field of Object.keys(sampleOf(name))) {
       for (const wrong of [null, {}, 1.5, true]) {
@@ -90,7 +91,7 @@ describe.each([...circuits.keys()])("%s", (name) => {
   });
 });
 
-/** The same input with another value at a place like `signature.r8.0`. */
+/** Returns a copy of the input with a new value at a path such as `signature.r8.0`. */
 function changed(input: Input, place: string, value: unknown): Input {
   const copy = structuredClone(input) as Record<string, unknown>;
   const steps = place.split(".");
@@ -121,7 +122,7 @@ const wrongNumbers = (bound: bigint): readonly unknown[] => [
   ["1"],
 ];
 
-describe("a number", () => {
+describe("numeric fields", () => {
   const cases: readonly (readonly [circuit: string, field: string, bound: bigint])[] = [
     ["preimage", "preimage.0", FIELD_ORDER],
     ["preimage", "preimage.1", FIELD_ORDER],
@@ -143,7 +144,7 @@ describe("a number", () => {
     ["range", "hi", 2n ** 64n],
   ];
 
-  test.each(cases)("of %s, %s, is a canonical decimal below its bound or refused", (name, field, bound) => {
+  test.each(cases)("%s: %s must be a canonical decimal below its bound", (name, field, bound) => {
     const given = (value: unknown) => changed(sampleOf(name), field, value);
     for (const wrong of wrongNumbers(bound)) {
       const found = complaints(name, given(wrong));
@@ -158,7 +159,7 @@ describe("a number", () => {
 describe("range", () => {
   const range = (value: string, lo: string, hi: string) => ({ value, salt: "5", lo, hi });
 
-  test("takes both ends and refuses what lies beside them, without showing the number", () => {
+  test("accepts both bounds, and rejects values outside them without revealing the value", () => {
     for (const value of ["10", "11", "12"]) expect(complaints("range", range(value, "10", "12"))).toEqual([]);
     for (const value of ["9", "13", "0"]) {
       expect(complaints("range", range(value, "10", "12"))).toEqual(["value must be between lo and hi"]);
@@ -166,20 +167,22 @@ describe("range", () => {
     expect(complaints("range", range("11", "12", "10"))).toEqual(["value must be between lo and hi"]);
   });
 
-  test("commits to the number exactly as preimage does, so that one opens the other", () => {
+  test("uses the same commitment as the preimage circuit", () => {
     const [commitment, lo, hi] = signalsOf("range", range("11", "10", "12"));
     expect([lo, hi]).toEqual(["10", "12"]);
     expect(signalsOf("preimage", { preimage: ["11", "5"] })[0]).toBe(commitment);
   });
 });
 
-test("preimage takes two numbers, neither fewer nor more", () => {
+test("preimage requires exactly two numbers", () => {
   for (const preimage of [[], ["1"], ["1", "2", "3"], "12", { 0: "1", 1: "2", length: 2 }]) {
     expect(complaints("preimage", { preimage })).toEqual(["preimage must be a list of two decimal strings"]);
   }
 });
 
-/** What the schema takes although no proof of it exists, as the sentence that a client reads. */
+/**
+ * Returns the error message for an input that passes the schema but can't be proved, or undefined if it can.
+ */
 function contradictionIn(name: string, input: Input): string | undefined {
   expect(complaints(name, input)).toEqual([]);
   const circuit = circuitOf(name);
@@ -197,7 +200,7 @@ describe("credential", () => {
     ["signature.s", "9"],
     ["signature.r8.0", "1"],
     ["issuer", ""],
-  ])("with another %s than was signed is refused", (place, value) => {
+  ])("rejects an input whose %s was changed after signing", (place, value) => {
     const other = issued({ key: 4712n, secret: 1n, attribute: 1n, value: 21n }).issuer;
     const wrong = changed(sample, place, place === "issuer" ? other : value);
     expect(contradictionIn("credential", wrong)).toBe(
@@ -205,8 +208,8 @@ describe("credential", () => {
     );
   });
 
-  test("of an issuer that is no public key is refused", () => {
-    // Off the curve, the neutral point, and the point of order 2.
+  test("rejects an issuer that isn't a valid public key", () => {
+    // These are a point off the curve, the identity, and the point of order 2.
     for (const issuer of [
       ["1", "2"],
       ["0", "1"],
@@ -218,7 +221,7 @@ describe("credential", () => {
     }
   });
 
-  test("of a value below the threshold is refused, and at it is taken", () => {
+  test("rejects a value below the threshold, and accepts one equal to it", () => {
     const { threshold: _, ...rest } = sample;
     expect(complaints("credential", { ...rest, threshold: "22" })).toEqual([
       "value must be at least threshold",
@@ -226,7 +229,7 @@ describe("credential", () => {
     expect(contradictionIn("credential", { ...rest, threshold: "21" })).toBeUndefined();
   });
 
-  test("gives a holder one nullifier for a scope, another for another, and others another", () => {
+  test("the nullifier is stable across tasks, but differs between scopes and holders", () => {
     const [nullifier] = signalsOf("credential", sample);
     expect(signalsOf("credential", { ...sample, threshold: "1" }, TASK.replace("1", "2"))[0]).toBe(nullifier);
     expect(signalsOf("credential", { ...sample, scope: "8" })[0]).not.toBe(nullifier);
@@ -243,13 +246,13 @@ describe("semaphore", () => {
     ["merkle_proof.index", 4],
     ["merkle_proof.siblings.1", "5"],
     ["merkle_proof.siblings", ["11", "12", "13", "0"]],
-  ])("with another %s is refused: the path does not lead there", (place, value) => {
+  ])("rejects a changed %s, because the path no longer leads to the root", (place, value) => {
     expect(contradictionIn("semaphore", changed(sample, place, value))).toBe(
       "merkle_proof does not lead from this secret's identity to the root",
     );
   });
 
-  test("an identity alone is a group, whose root is its commitment", () => {
+  test("accepts a group of one, whose root is the identity's commitment", () => {
     const secret = 12345n;
     const merkle_proof = { root: String(identityCommitment(secret)), index: 0, siblings: [] };
     expect(contradictionIn("semaphore", { ...sample, secret: String(secret), merkle_proof })).toBeUndefined();
@@ -273,7 +276,7 @@ describe("semaphore", () => {
     ]);
   });
 
-  test("a member has one nullifier for a scope, with any message and task", () => {
+  test("a member's nullifier depends on the scope, but not on the message or the task", () => {
     const [root, nullifier, message] = signalsOf("semaphore", sample);
     const other = signalsOf("semaphore", { ...sample, message: "no" });
     expect(other.slice(0, 2)).toEqual([root, nullifier]);

@@ -1,4 +1,5 @@
-// `npm run trial -- verifiers [PROOFS] [SEED]`: the comparison of `batch.test.ts` at full size. 10,000 proofs take some minutes.
+// `npm run trial -- verifiers [PROOFS] [SEED]` runs the verifier comparison from `batch.test.ts` at full
+// size. 10,000 proofs take a few minutes.
 
 import { compareVerifiers } from "./agreement.ts";
 

@@ -1,4 +1,7 @@
-/** Reading and writing JSON changes no value, and changes the text only as `JSON.stringify` always did. */
+/**
+ * Tests that a JSON round trip preserves every value exactly, and reformats the text only as `JSON.stringify`
+ * would.
+ */
 import { expect, test } from "vitest";
 import { parseExactJson } from "../../src/api/json-file.ts";
 import { ExactNumber, writeExactJson } from "../../src/proofs/exact-numbers.ts";
@@ -6,7 +9,7 @@ import { failureMessage } from "../../worker-sim/pool/jobs/failure-message.ts";
 import { exactValueOf, jsonTexts } from "../support/json-texts.ts";
 import fc from "../support/properties.ts";
 
-test("any JSON text keeps its values, also with repeated names", () => {
+test("any JSON text round-trips with its values intact, even with duplicate keys", () => {
   fc.assert(
     fc.property(jsonTexts.value, (text) => {
       expect(exactValueOf(writeExactJson(parseExactJson(text)))).toEqual(exactValueOf(text));
@@ -16,7 +19,7 @@ test("any JSON text keeps its values, also with repeated names", () => {
 });
 
 test.each(["1.10", "1e3", "0.0", "5e-324", "1e21", "1234567890123456800", "0.30000000000000004"])(
-  "%s stays a number of JavaScript",
+  "%s is parsed as a plain JavaScript number",
   (text) => expect(parseExactJson(text)).toBe(Number(text)),
 );
 
@@ -25,19 +28,19 @@ test.each(["9007199254740993", "1000000000000000000000", "0.10000000000000001", 
   (text) => expect(parseExactJson(`[${text}]`)).toStrictEqual([new ExactNumber(text)]),
 );
 
-test("a million escapes and 200,000 levels overflow no stack", () => {
+test("a million escapes or 200,000 nesting levels don't overflow the stack", () => {
   expect(parseExactJson(`["${'\\"'.repeat(1_000_000)}",1e400]`)[1].text).toBe("1e400");
   let value = parseExactJson(`${"[".repeat(200_000)}1e400${"]".repeat(200_000)}`);
   while (Array.isArray(value)) [value] = value;
   expect(value.text).toBe("1e400");
 });
 
-test("an ExactNumber can be nothing but a number", () => {
+test("ExactNumber rejects text that isn't a JSON number", () => {
   for (const text of ["", "01", '1,"a":2', "0x10", "NaN"])
     expect(() => new ExactNumber(text)).toThrow(SyntaxError);
 });
 
-test("a failure message hides the digits that only the exact input has", () => {
+test("a failure message redacts an input number that JSON.parse would round", () => {
   const text = '{"key":18446744073709551615}';
   expect(failureMessage("invalid value 18446744073709551615", JSON.parse(text), text)).toBe(
     "invalid value [input]",

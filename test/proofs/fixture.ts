@@ -1,5 +1,5 @@
-// One real proof, kept so that tests of the verifier need not prove. Run this file with node to make it anew after
-// `npm run circuits`: proofs are worth nothing under other keys.
+// A recorded proof, so that verifier tests don't have to generate one. After `npm run circuits` changes the
+// keys, run this file with Node to regenerate it.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { atOnce, circuits, newBlinding } from "../../src/proofs/index.ts";

@@ -10,7 +10,7 @@ export interface Submitted {
   readonly public_inputs: readonly string[];
 }
 
-/** Valid points, but of nothing. */
+/** Returns a proof made of random curve points, which is well formed but proves nothing. */
 export function randomProof(random: Random): unknown {
   const g1 = () => {
     const { x, y } = bn254.G1.Point.BASE.multiply(1n + random.bigBelow(FIELD_ORDER - 1n)).toAffine();
@@ -25,7 +25,7 @@ export function randomProof(random: Random): unknown {
   return { pi_a: g1(), pi_b, pi_c: g1() };
 }
 
-/** Derives from a valid proof everything that is close to it and must be refused. */
+/** Returns tampered variants of a valid proof, all of which must be rejected. */
 export function forgeries(
   proof: SnarkjsProof,
   signals: readonly string[],

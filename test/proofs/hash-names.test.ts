@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
-test("no built-in circuit numbers Poseidon by its inputs, because Poseidon2 is another hash", () => {
+test("no built-in circuit writes Poseidon with an arity suffix, because Poseidon2 is a different hash", () => {
   const circuits = readdirSync("src/proofs", { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith("/circuit.ts"))
     .map((path) => `src/proofs/${path}`);

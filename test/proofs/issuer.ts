@@ -1,5 +1,5 @@
-// Signs credentials as an issuer would, by circomlib's EdDSA-Poseidon. The circuit itself is the second opinion: it finds
-// no witness for a signature that is not one.
+// Signs credentials as an issuer would, using circomlib's EdDSA-Poseidon. The circuit checks this code
+// independently, because witness generation fails for an invalid signature.
 
 import { babyjubjub } from "@noble/curves/misc.js";
 import { poseidon5 } from "poseidon-lite/poseidon5";

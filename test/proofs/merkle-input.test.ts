@@ -1,4 +1,4 @@
-// What may be submitted for the merkle circuit, what it is turned into, and what is said about the rest.
+// Tests how the merkle circuit validates and canonicalizes inputs, and its error messages.
 
 import { describe, expect, test } from "vitest";
 import { validate } from "../../src/api/validation.ts";
@@ -14,18 +14,18 @@ function problems(input: unknown): { path: string; message: string }[] {
 }
 
 describe("an accepted input", () => {
-  test("has leaf 0 requested when it does not say", () => {
+  test("defaults leaf_index to 0", () => {
     expect(merkle.input.parse({ leaves: ["0x12"] })).toEqual({ leaves: ["0x12"], leaf_index: 0 });
   });
 
-  test("becomes lower-case, with 0x, an odd number of digits padded by one 0 on the left", () => {
+  test("is lowercased, prefixed with 0x, and left-padded to an even number of digits", () => {
     expect(merkle.input.parse({ leaves: ["0xABC", "abc", "0X0abc", "1", "0001"], leaf_index: 4 })).toEqual({
       leaves: ["0x0abc", "0x0abc", "0x0abc", "0x01", "0x0001"],
       leaf_index: 4,
     });
   });
 
-  test("has the same canonical text however it was written, and stays as it is when made canonical again", () => {
+  test("has one canonical form, and canonicalization is idempotent", () => {
     const once = merkle.input.parse({ leaf_index: 1, extra: true, leaves: ["0xA", "B"] });
     expect(JSON.stringify(once)).toBe(
       JSON.stringify(merkle.input.parse({ leaves: ["a", "0x0b"], leaf_index: 1 })),
@@ -40,7 +40,7 @@ describe("an accepted input", () => {
   });
 });
 
-describe("a refused input names the field and says what is wrong", () => {
+describe("the error for an invalid input identifies the field and the problem", () => {
   test.each<[string, unknown, string, string]>([
     ["no leaves at all", {}, "leaves", "leaves is missing: it must be a list of 1 to 1000 hex strings"],
     ["leaves that are text", { leaves: "0x12" }, "leaves", "leaves must be a list of 1 to 1000 hex strings"],
@@ -102,12 +102,12 @@ describe("a refused input names the field and says what is wrong", () => {
     expect(problems(input)).toEqual([{ path, message }]);
   });
 
-  test("every wrong leaf is named, and no leaf of a list that is too long is looked at", () => {
+  test("every invalid leaf is reported, unless the list is too long", () => {
     expect(problems({ leaves: ["x", "1", "y"] }).map(({ path }) => path)).toEqual(["leaves/0", "leaves/2"]);
     expect(problems({ leaves: Array(100_000).fill("x") })).toHaveLength(1);
   });
 
-  test("what is not an object is refused", () => {
+  test("a non-object input is rejected", () => {
     for (const input of [null, undefined, 7, "leaves", [], true]) expect(problems(input)).toHaveLength(1);
   });
 });

@@ -10,7 +10,7 @@ import { atOnce, circuits } from "../../src/proofs/index.ts";
 import { DEPTH, leafTag, leafValue, merklePath } from "../../src/proofs/merkle/tree.ts";
 import { compiled, installPoseidon } from "../../src/proofs/poseidon/poseidon.ts";
 
-// As in the Worker. The expected values are those of poseidon-lite.
+// Use the WebAssembly Poseidon, as the Worker does. The expected values come from poseidon-lite.
 installPoseidon(compiled(readFileSync(new URL("../../src/proofs/poseidon/poseidon.wasm", import.meta.url))));
 
 const merkle = circuits.get("merkle");
@@ -27,7 +27,7 @@ function parentOf(children: bigint[]): bigint {
   return parent;
 }
 
-/** All 1,024 places, all 1,023 inner nodes. */
+/** Computes the root naively, from all 1,024 leaf positions and 1,023 inner nodes. */
 function fullTreeRoot(leaves: readonly string[]): bigint {
   let nodes = Array.from({ length: 2 ** DEPTH }, (_, i) => {
     const leaf = leaves[i];
@@ -49,7 +49,7 @@ function climb(value: bigint, index: number, siblings: readonly bigint[]): bigin
 }
 
 describe("known vectors", () => {
-  test("Poseidon is that of circomlib", () => {
+  test("Poseidon matches circomlib", () => {
     expect(poseidon1([1n])).toBe(
       18586133768512220936620570745912940619677854269274689475585506675881198879027n,
     );
@@ -84,7 +84,7 @@ describe("known vectors", () => {
   });
 });
 
-test("a statement of a thousand leaves can be interrupted every fifty hashes, and is the same then", () => {
+test("computing a statement for 1,000 leaves yields every 50 hashes, without changing the result", () => {
   const task = {
     task_id: "t",
     input: { leaves: leavesOf(1_000), leaf_index: 7 },
@@ -100,7 +100,7 @@ test("a statement of a thousand leaves can be interrupted every fifty hashes, an
   expect(step.value).toEqual(atOnce(merkle.statement(task)));
 });
 
-test("a statement of a few leaves is made in one step, one of more begins with a pause", () => {
+test("a statement for up to 20 leaves is computed in one step, and a larger one yields first", () => {
   const pauseFirst = (count: number) =>
     !merkle
       .statement({ task_id: "t", input: { leaves: leavesOf(count), leaf_index: 0 }, blinding: "1" })
@@ -124,19 +124,22 @@ describe("trees", () => {
     },
   );
 
-  test.each([256, 1000])("with %i leaves, the first, the last and others lead to the same root", (count) => {
-    const leaves = leavesOf(count);
-    for (const index of [0, 1, count / 2, count - 1]) {
-      const { root, value, siblings } = merklePath(leaves, index);
-      expect(climb(value, index, siblings)).toBe(root);
-    }
-  });
+  test.each([256, 1000])(
+    "with %i leaves, the paths of the first, middle and last leaves lead to the root",
+    (count) => {
+      const leaves = leavesOf(count);
+      for (const index of [0, 1, count / 2, count - 1]) {
+        const { root, value, siblings } = merklePath(leaves, index);
+        expect(climb(value, index, siblings)).toBe(root);
+      }
+    },
+  );
 
-  test("bytes count: 0x01 and 0x0001 give different roots", () => {
+  test("leading zero bytes matter: 0x01 and 0x0001 have different roots", () => {
     expect(merklePath(["0x01"], 0).root).not.toBe(merklePath(["0x0001"], 0).root);
   });
 
-  test("there is no path to a leaf that is not there", () => {
+  test("merklePath throws for an invalid index or leaf count", () => {
     for (const index of [-1, 2, 0.5, Number.NaN])
       expect(() => merklePath(["0x01", "0x02"], index)).toThrow("no path");
     expect(() => merklePath([], 0)).toThrow("no path");
@@ -149,7 +152,7 @@ describe("the statement of a task", () => {
   const task = { task_id: "a", input, blinding: "12345" };
   const [root, tag, context] = atOnce(merkle.statement(task)).public_inputs;
 
-  test("is root, tag and context, with the root in hex beside them", () => {
+  test("consists of the root, tag and context, plus the root in hex", () => {
     const statement = atOnce(merkle.statement(task));
     expect(statement.public_inputs).toHaveLength(3);
     expect(statement.merkle_root).toMatch(/^0x[0-9a-f]{64}$/);
@@ -157,7 +160,7 @@ describe("the statement of a task", () => {
     for (const signal of statement.public_inputs) expect(BigInt(signal)).toBeLessThan(FIELD_ORDER);
   });
 
-  test("is the same when computed again, and takes its tag from leaf, place, blinding and context", () => {
+  test("is deterministic, and derives its tag from the leaf, index, blinding and context", () => {
     expect(atOnce(merkle.statement(task)).public_inputs).toEqual([root, tag, context]);
     expect(tag).toBe(
       leafTag({
@@ -169,7 +172,7 @@ describe("the statement of a task", () => {
     );
   });
 
-  test("differs in the tag for an equal leaf at another place", () => {
+  test("has a different tag for an identical leaf at another index", () => {
     const other = atOnce(merkle.statement({ ...task, input: { ...input, leaf_index: 1 } })).public_inputs;
     expect(other[0]).toBe(root);
     expect(other[1]).not.toBe(tag);
@@ -192,6 +195,6 @@ test("a blinding has 248 random bits, as a decimal", () => {
     expect(blinding).toMatch(/^(0|[1-9][0-9]*)$/);
     expect(BigInt(blinding)).toBeLessThan(2n ** 248n);
   }
-  // With 200 of them, all below 2^240 would be a chance of 2^-1600.
+  // The probability that all 200 are below 2^240 is 2^-1600.
   expect(blindings.some((blinding) => BigInt(blinding) >= 2n ** 240n)).toBe(true);
 });

@@ -1,4 +1,4 @@
-// Points in the text of snarkjs and as numbers, for tests that make or change proofs.
+// Converts curve points to and from snarkjs's JSON format, for tests that build or tamper with proofs.
 
 import type { BlsCurvePair } from "@noble/curves/abstract/bls.js";
 import { bn254 } from "@noble/curves/bn254.js";
@@ -34,7 +34,10 @@ export function groth16Verifier(key: object): (proof: unknown, signals: unknown)
   return (proof, signals) => atOnce(verify(proof, signals));
 }
 
-/** About every second x has a y. Except in G1 of BN254, hardly any such point is in the subgroup. */
+/**
+ * Finds a curve point outside the prime-order subgroup. About half of all x values are on the curve, and
+ * almost none of those points are in the subgroup. The exception is BN254's G1, which contains them all.
+ */
 export function outsideG1(curve: BlsCurvePair, from = 1n): Point1 {
   const { Fp } = curve.fields;
   for (let x = from; ; x++) {

@@ -1,4 +1,4 @@
-// Poseidon in WebAssembly against poseidon-lite, which was written by others from the same reference.
+// Compares our WebAssembly Poseidon with poseidon-lite, an independent implementation of the same reference.
 
 import { readFileSync } from "node:fs";
 import { poseidon1 } from "poseidon-lite/poseidon1";
@@ -27,7 +27,7 @@ test.each([
   [1, poseidon1],
   [2, poseidon2],
   [5, poseidon5],
-] as const)("of %i inputs equals that of poseidon-lite", (count, reference) => {
+] as const)("the hash of %i inputs matches poseidon-lite", (count, reference) => {
   const hash = hashesOf(module).get(count);
   if (hash === undefined) throw new Error(`no hash of ${count}`);
   const inputs = fc.array(element, { minLength: count, maxLength: count });
@@ -39,11 +39,11 @@ test.each([
   );
 });
 
-test("the committed module is what the assembler writes", () => {
+test("the committed poseidon.wasm matches the assembler's output", () => {
   expect(Buffer.from(assemble()).equals(readFileSync(file))).toBe(true);
 });
 
-test("a statement is the same without the module and with it", () => {
+test("a statement is the same with and without the WebAssembly module", () => {
   const merkle = circuits.get("merkle");
   const { public_inputs, ...task } = merkleFixture();
   const statement = () => (merkle === undefined ? undefined : atOnce(merkle.statement(task)).public_inputs);

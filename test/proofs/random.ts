@@ -1,7 +1,7 @@
-// A seeded source of randomness: a test that fails says with which seed, and fails again with it.
+// A seeded random number generator, so that a failing test can be reproduced from its seed.
 
 export interface Random {
-  /** Uniform in [0, bound). */
+  /** Returns a uniformly random integer in [0, bound). */
   below(bound: number): number;
   bigBelow(bound: bigint): bigint;
   pick<T>(choices: readonly T[]): T;

@@ -1,5 +1,5 @@
-// A valid submission for each circuit. Each call must return other numbers, because the coordinator treats equal content as the
-// same task. The tests for all circuits use these samples.
+// Valid sample inputs, used by the tests that cover every built-in circuit. Each call must return different
+// numbers, because the cluster treats identical submissions as the same task.
 
 import { poseidon2 } from "poseidon-lite/poseidon2";
 import { identityCommitment } from "../../src/proofs/baby-jubjub.ts";
@@ -8,7 +8,7 @@ import { issued } from "./issuer.ts";
 
 export type Input = Readonly<Record<string, unknown>>;
 
-/** A member of a group of eight, the sixth of them. */
+/** Returns an input for the sixth member of a group of eight. */
 function semaphore(): Input {
   const secret = newBlinding();
   const siblings = [11n, 12n, 13n];

@@ -1,11 +1,14 @@
-/** What the reader of inputs refuses. test/cluster/circom.system.test.ts compares what it accepts with snarkjs. */
+/**
+ * Tests which circom inputs the parser rejects. test/cluster/circom.system.test.ts compares the accepted ones
+ * with snarkjs.
+ */
 import { expect, test } from "vitest";
 import { circuitDefinition, statementOf } from "../../src/proofs/registered/index.ts";
 import { readSignals, toElement } from "../../src/proofs/signal-input.ts";
 import { recorded } from "../circuits/index.ts";
 
 test.each([null, {}, "1.5", 1.5, "1e3", "1,000", "-0x1", "ff", "true", 2 ** 53, "1".repeat(5_000)])(
-  "value %# is no number, and the error has its place",
+  "invalid value %# is rejected, and the error includes its position",
   (value) => {
     expect(() => readSignals({ p: [{ x: [1, value] }] }, "input")).toThrow(
       /^input\.p\[0\]\.x has a value at index 1 /,
@@ -13,7 +16,7 @@ test.each([null, {}, "1.5", 1.5, "1e3", "1,000", "-0x1", "ff", "true", 2 ** 53, 
   },
 );
 
-test("objects that are nested without end are refused", () => {
+test("extremely deep nesting is rejected", () => {
   const deep = JSON.parse(`${'{"a":'.repeat(50_000)}1${"}".repeat(50_000)}`);
   expect(() => readSignals(deep, "input")).toThrow("contains a name longer than 256 characters");
 });
@@ -38,7 +41,7 @@ test.each([
   [{ p: [1, 2, 3] }, FIELDS, "input.p", "needs 2 values"],
   [{ p: { x: 1 } }, FIELDS, "input.p.y", "is missing"],
   [{ p: { y: 2, x: 1 } }, WHOLE, "input.p", "must be a number or a flat list"],
-])("the bus %j is not guessed", (input, signals, field, detail) => {
+])("rejects the ambiguous or incomplete bus input %j", (input, signals, field, detail) => {
   expect(statement(signals, input)).toEqual({ ok: false, field, detail: expect.stringContaining(detail) });
 });
 
@@ -51,7 +54,7 @@ test.each(["", " \n"])(
   },
 );
 
-test("`expect` takes a bus in each spelling", () => {
+test("`expect` accepts a bus in every notation", () => {
   for (const pinned of [{ o: [1, 2] }, { o: { y: 2, x: 1 } }, { "o.x": true, "o.y": "02" }]) {
     expect(statement([{ name: "o.x" }, { name: "o.y" }, { name: "z" }], {}, pinned)).toMatchObject({
       statement: { public_inputs: ["1", "2", null] },
@@ -59,7 +62,7 @@ test("`expect` takes a bus in each spelling", () => {
   }
 });
 
-test("more fields than a circuit can have are refused before their names fill the memory", () => {
+test("an input with too many fields is rejected before their names can exhaust memory", () => {
   const p = Array(4_097).fill({ x: 1 });
   const detail = "has more than 4096 public signals";
   expect(statement(FIELDS, { p })).toEqual({ ok: false, field: "input", detail });
@@ -72,7 +75,7 @@ test("private inputs may have any form, because a command may convert them", () 
   });
 });
 
-test("buffers and typed arrays, as JSON.stringify writes them, are lists", () => {
+test("buffers and typed arrays serialized by JSON.stringify are read as lists", () => {
   const read = (input: object) => Object.fromEntries(readSignals(JSON.parse(JSON.stringify(input)), "input"));
   const long = Array.from({ length: 12 }, (_, i) => -i - 1);
   expect(

@@ -8,7 +8,7 @@ import { seeded } from "./random.ts";
 
 export interface Trapdoor {
   readonly key: VerifyingKey;
-  /** Each call gives another proof. */
+  /** Returns a new, randomized proof of these signals. */
   prove(signals: readonly string[]): {
     pi_a: string[];
     pi_b: string[][];
@@ -26,7 +26,7 @@ export function trapdoor(nPublic: number, seed = 1, curve: BlsCurvePair = bn254)
   const g2 = (scalar: bigint) => g2Text(curve.G2.Point.BASE.multiplyUnsafe(scalar));
   const [alpha, beta, gamma, delta, first] = [secret(), secret(), secret(), secret(), secret()];
   const head = { protocol: "groth16", curve: curve === bn254 ? "bn128" : "bls12381" };
-  // Each point is twice the one before, which is quick for thousands.
+  // Each point is double the previous one, so that thousands are cheap to generate.
   const IC: string[][] = [];
   for (let point = g1(first); IC.length <= nPublic; point = point.double()) IC.push(g1Text(point));
   return {

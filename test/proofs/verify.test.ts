@@ -1,5 +1,5 @@
-// What the verifier accepts and, above all, what it refuses: always with a reason, never with an exception. Uses one real
-// proof that was made once; proofs made freshly are in test/worker-sim.
+// Tests what the verifier accepts and, more importantly, what it rejects. It must always return a reason
+// instead of throwing. These tests use one recorded proof; test/worker-sim covers freshly generated ones.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { describe, expect, test } from "vitest";
@@ -20,7 +20,9 @@ const { proof, public_inputs } = fixture;
 const { Fp, Fp2 } = bn254.fields;
 const P = Fp.ORDER;
 
-/** Without the comparison with a task's own signals, so that it is the mathematics that refuses. */
+/**
+ * A verifier that skips the comparison with the task's signals, so that rejections come from Groth16 itself.
+ */
 const groth16 = groth16Verifier(merkle.verifying_key as VerifyingKey);
 
 function refusal(verdict: ReturnType<typeof groth16>): string {
@@ -35,7 +37,7 @@ const replaced = <T>(list: readonly T[], index: number, value: unknown): unknown
   list.map((item, i) => (i === index ? value : item));
 
 describe("acceptance", () => {
-  test("a real proof of the task's own statement is accepted, again and again", () => {
+  test("a valid proof of the task's statement is accepted every time", () => {
     expect(atOnce(merkle.statement(fixture)).public_inputs).toEqual(public_inputs);
     for (let i = 0; i < 3; i++)
       expect(merkle.verify(proof, public_inputs, public_inputs)).toEqual({ valid: true });
@@ -47,7 +49,7 @@ describe("acceptance", () => {
   });
 });
 
-describe("a proof of something else", () => {
+describe("a mismatched proof", () => {
   const otherStatement = (change: Partial<Parameters<typeof merkle.statement>[0]>) =>
     atOnce(merkle.statement({ ...fixture, ...change })).public_inputs;
 
@@ -63,7 +65,7 @@ describe("a proof of something else", () => {
       "under another root",
       otherStatement({ input: { ...fixture.input, leaves: ["0x01", "0xabcdef", "0x0001"] } }),
     ],
-  ])("%s is refused, with its own signals and with those that were asked for", (_, expected) => {
+  ])("%s is rejected, whether it comes with its own signals or the expected ones", (_, expected) => {
     expect(expected).not.toEqual(public_inputs);
     expect(refusal(merkle.verify(proof, public_inputs, expected))).toMatch(
       /public input \d does not match the task/,
@@ -101,7 +103,7 @@ describe("public signals", () => {
     }
   });
 
-  test("too few, too many and no list at all are refused", () => {
+  test("must be a list of the right length", () => {
     for (const signals of [
       [],
       public_inputs.slice(0, 2),
@@ -121,7 +123,7 @@ describe("public signals", () => {
 });
 
 describe("coordinates", () => {
-  /** The same proof with one coordinate changed, for each of the eight. */
+  /** Returns eight copies of the proof, each with a different coordinate changed. */
   function everyCoordinate(change: (coordinate: string) => unknown): unknown[] {
     const proofs: unknown[] = [];
     for (const i of [0, 1]) {
@@ -146,7 +148,7 @@ describe("coordinates", () => {
     ["as a bigint", (coordinate) => BigInt(coordinate)],
     ["empty", () => ""],
     ["of a million digits", () => "1".repeat(1_000_000)],
-  ])("a coordinate %s is not one", (_, change) => {
+  ])("rejects a non-canonical coordinate: %s", (_, change) => {
     for (const changed of everyCoordinate(change)) {
       expect(refusal(groth16(changed, public_inputs))).toContain(
         "is not a canonical decimal below the field order",
@@ -178,7 +180,7 @@ describe("coordinates", () => {
     expect(refusal(groth16({ ...proof, pi_b }, public_inputs))).toBe("pi_b is not on the curve");
   });
 
-  test("infinity is refused however it is written", () => {
+  test("the point at infinity is rejected in every encoding", () => {
     for (const z of ["0", "1"]) {
       for (const [x, y] of [
         ["0", "0"],
@@ -221,7 +223,7 @@ describe("coordinates", () => {
     ).toBe("pi_b is the point at infinity");
   });
 
-  test("the same point with another z is refused", () => {
+  test("a point whose z isn't 1 is rejected, even if it is equivalent", () => {
     const [x, y] = [BigInt(at(proof.pi_a, 0)), BigInt(at(proof.pi_a, 1))];
     const scaled = [Fp.mul(x, 4n), Fp.mul(y, 8n), 2n].map(String);
     expect(refusal(groth16({ ...proof, pi_a: scaled }, public_inputs))).toBe('pi_a[2] is not "1"');
@@ -252,7 +254,10 @@ describe("coordinates", () => {
   });
 });
 
-/** On the curve (so that it is the subgroup that is tested), but r times it is not infinity. */
+/**
+ * Returns a point that is on the curve but outside the subgroup, so that only the subgroup check can reject
+ * it.
+ */
 function outsideSubgroup() {
   const { a, b } = bn254.G2.Point.CURVE();
   expect(a).toEqual(Fp2.ZERO);
@@ -295,7 +300,7 @@ function keyPoint(name: "vk_alpha_1" | "vk_beta_2"): unknown {
   return (merkle.verifying_key as VerifyingKey)[name];
 }
 
-describe("what is not a proof", () => {
+describe("malformed proofs", () => {
   test.each<[string, unknown]>([
     ["nothing", undefined],
     ["null", null],
@@ -317,7 +322,7 @@ describe("what is not a proof", () => {
     ["with null as protocol", { ...proof, protocol: null }],
     ["with a field of its own", { ...proof, note: "x" }],
     ["with a prototype's field", JSON.parse(`{"__proto__":1,${JSON.stringify(proof).slice(1)}`)],
-  ])("%s is refused", (_, shape) => {
+  ])("rejects a malformed proof: %s", (_, shape) => {
     refusal(merkle.verify(shape, public_inputs, public_inputs));
     refusal(groth16(shape, public_inputs));
   });
@@ -353,7 +358,7 @@ function randomJson(random: ReturnType<typeof seeded>, depth: number): unknown {
   }
 }
 
-test("a key that is not one is a defect of ours, and is thrown", () => {
+test("a malformed key throws, because it indicates a bug in Troika", () => {
   const key = merkle.verifying_key as VerifyingKey;
   for (const broken of [
     { ...key, protocol: "plonk" },

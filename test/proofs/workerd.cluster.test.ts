@@ -1,4 +1,4 @@
-// The same module in the runtime that it is deployed to: bundled as wrangler does, run by workerd.
+// Tests the verifier in its production runtime, bundled as wrangler would and run by workerd.
 
 import { build } from "esbuild";
 import type { Miniflare } from "miniflare";
@@ -72,7 +72,7 @@ test("workerd refuses the proof with C in place of A", async () => {
   expect(answer.verdict).toEqual({ valid: false, reason: "the pairing equation does not hold" });
 });
 
-test("outside the entries of tests, proofs under the throw-away keys of the zkVMs are refused", async () => {
+test("a production build rejects zkVM proofs made with the tests' throwaway keys", async () => {
   const { program_vkey, proof, public_values } = sp1Fixture("6.1");
   const sp1 = await post({ definition: { system: "sp1", program_vkey }, proof: { proof, public_values } });
   expect(sp1).toMatchObject({ reason: "the pairing equation does not hold" });

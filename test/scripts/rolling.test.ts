@@ -1,4 +1,7 @@
-/** `npm run deploy -- --rolling`: a group whose replicas are in three Worker scripts, each deployed while clients write. */
+/**
+ * Tests `npm run deploy -- --rolling`, which puts the replicas in three Worker scripts and deploys them one
+ * at a time while clients write.
+ */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { deploy } from "../../cli/commands/deploy.ts";
 import { createClient } from "../../src/client/index.ts";
@@ -14,7 +17,8 @@ const APART = { "coordinator-1": "REPLICA", "coordinator-2": "REPLICA_2", "coord
 let scripts: Scripts;
 const said: string[] = [];
 beforeEach(async () => {
-  // The load proves nothing. Three processes on a busy machine miss more heartbeats than one.
+  // BENCH lets the load skip real proving. We use the slow `geo` profile, because separate processes on a
+  // busy machine miss more heartbeats.
   scripts = await Scripts.open({ BENCH: "on", PROFILE: "geo" });
   vi.stubEnv("TROIKA_URL", scripts.url);
   said.length = 0;
@@ -73,7 +77,7 @@ test(
   },
 );
 
-test("the replicas of one script move to three while clients write", LONG, async () => {
+test("replicas move from one script to three while clients write", LONG, async () => {
   await run("--skip-version-check");
   const client = createClient({ url: scripts.url });
   await eventually("the group is founded", () => client.ready().catch(() => false), 60_000);

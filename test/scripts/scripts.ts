@@ -1,10 +1,10 @@
 /**
- * Worker scripts in a process each, as Cloudflare runs them: a replica in another script is reached through a binding, which
- * miniflare makes between the processes. {@link Scripts.wrangler} takes the place of `wrangler deploy`: it starts a script with the
- * configuration that wrangler would be given.
+ * Emulates Cloudflare by running each Worker script in its own process. Replicas in other scripts are reached
+ * through bindings, which miniflare connects across processes. {@link Scripts.wrangler} stands in for
+ * `wrangler deploy`, and starts a script with the configuration that wrangler would receive.
  *
- * Cloudflare starts a new router before it ends the old one. So the router of the first script has a process of its own here, and
- * clients reach it through a proxy.
+ * Cloudflare starts a new router before it stops the old one. To match that, the first script's router runs
+ * in a separate process, which clients reach through a proxy.
  */
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -20,11 +20,11 @@ import { directoryEndsWithUs } from "../support/children.ts";
 import { deployedAs } from "../support/deployed.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
-/** Requests that the old router has begun end within this time. */
+/** How long a replaced router keeps running to finish its in-flight requests. */
 const ROUTER_ENDS_MS = 6_000;
 
 export class Scripts {
-  /** Has the `wrangler.toml` that is deployed. */
+  /** The project directory, which contains the `wrangler.toml` to deploy. */
   readonly root: string;
   readonly logs: string[] = [];
   readonly #variables: Readonly<Record<string, string>>;
@@ -47,7 +47,10 @@ export class Scripts {
     this.#variables = variables;
   }
 
-  /** @param variables that `npm run deploy` would refuse */
+  /**
+   * Creates a project with nothing deployed. `variables` are added to every script, for settings that
+   * `npm run deploy` would reject.
+   */
   static async open(variables: Readonly<Record<string, string>> = {}): Promise<Scripts> {
     const root = directoryEndsWithUs(await mkdtemp(join(tmpdir(), "troika-scripts-")));
     const routerPorts = [1];
@@ -96,7 +99,7 @@ export class Scripts {
     this.#ending.add(ended);
   }
 
-  /** @param name under which the process is known to the others */
+  /** Starts a script in a new process, which the other processes address as `name`. */
   async #start(name: string, { name: script = "", vars, durable_objects }: RawConfig): Promise<Miniflare> {
     const { code, wasm } = await bundleWorker();
     const compiled = Object.entries(wasm).map(
@@ -150,8 +153,8 @@ export class Scripts {
 }
 
 /**
- * Calls the replicas of a script by their names. Between processes miniflare passes on only their ids, and a new replica would not
- * know its name.
+ * Calls each of a script's replicas by name once. Miniflare passes only IDs between processes, so otherwise a
+ * new replica wouldn't know its name.
  */
 async function touch(script: Miniflare, { vars, durable_objects }: RawConfig): Promise<void> {
   const own = durable_objects?.bindings?.find(({ script_name }) => script_name === undefined)?.name ?? "";

@@ -1,4 +1,4 @@
-/** Machines with a real systemd, on a network of their own that has no way out. They end with this process. */
+/** Runs containers with real systemd on an isolated network. They are destroyed when this process exits. */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -10,20 +10,20 @@ import { endsWithUs } from "../../support/children.ts";
 import { addGuest, type Layers, run } from "./layers.ts";
 
 export interface Container {
-  /** The machine number N is `machine-N` at 10.0.0.N. */
+  /** The hostname. The Nth machine is called `machine-N`, and has the address 10.0.0.N. */
   readonly name: string;
-  /** The path of a program that runs its arguments on the machine, or else a shell. */
+  /** The path of a script that runs its arguments on the machine. Without arguments, it opens a shell. */
   readonly enter: string;
   reboot(): Promise<void>;
-  /** Kills all processes of the machine. What they have written stays, unlike after a loss of power. */
+  /** Kills all of the machine's processes. Unlike a power loss, this doesn't discard unsynced writes. */
   crash(): Promise<void>;
-  /** Resolves when systemd has started all services of the stopped machine. */
+  /** Boots a stopped machine, and resolves once systemd has started all services. */
   boot(): Promise<void>;
 }
 
 const BOOT_MS = 300_000;
 const POLL_MS = 200;
-/** systemd-nspawn ends with this code if the machine has asked for a reboot. */
+/** The exit code of systemd-nspawn when the machine requests a reboot. */
 const REBOOT = 133;
 const MACHINES_MAX = 20;
 
@@ -50,7 +50,10 @@ function write(path: string, text: string, mode = 0o644): void {
   writeFileSync(path, text, { mode });
 }
 
-/** Returns new control groups under those of this process, one in each hierarchy that systemd writes. The first has version 2. */
+/**
+ * Creates a child cgroup in each hierarchy that systemd writes to, and returns their paths. The first is the
+ * cgroup v2 one.
+ */
 function createGroups(): readonly string[] {
   const own = (pattern: RegExp) => pattern.exec(readFileSync("/proc/self/cgroup", "utf8"))?.[1] ?? "";
   const parents = existsSync("/sys/fs/cgroup/cgroup.procs")
@@ -61,7 +64,10 @@ function createGroups(): readonly string[] {
   return groups;
 }
 
-/** Removes the machines when this process has ended, also by SIGKILL. A group can be removed only after its processes. */
+/**
+ * Starts a watchdog that removes the machines when this process exits, even on SIGKILL. It retries, because a
+ * cgroup can't be removed until its processes have exited.
+ */
 function removeAfterUs(work: string, groups: readonly string[]): void {
   const script = `read _
 echo 1 >"$1/cgroup.kill"
@@ -71,7 +77,7 @@ rm -rf "$0"`;
   spawn("sh", args, { detached: true, stdio: ["pipe", "ignore", "ignore"] });
 }
 
-/** Returns the arguments that run a program in a new network with a bridge. */
+/** Creates a network namespace with a bridge, and returns the `nsenter` arguments for entering it. */
 async function createNetwork(): Promise<readonly string[]> {
   const script = "ip link add bridge0 up type bridge && echo && exec cat";
   const holder = endsWithUs(spawn("unshare", ["--net", "sh", "-c", script]));
@@ -81,8 +87,10 @@ async function createNetwork(): Promise<readonly string[]> {
 }
 
 /**
- * Returns a function that starts the next fresh machine. All machines share the folder /disk. If `WEED` is set, they have SeaweedFS.
- * @param packages by their names. On a machine, `use-packages NAME` installs them.
+ * Returns a function that starts a fresh machine. All machines share /disk. If `WEED` is set, SeaweedFS is
+ * available on them.
+ *
+ * @param packages Package directories, by name. On a machine, `use-packages NAME` installs one.
  */
 export async function createMachines(
   layers: Layers,
@@ -152,7 +160,7 @@ export async function createMachines(
       throw new Error(`${name} does not finish its start.`);
     }
 
-    /** Sends a signal to the machine's systemd, and waits for its end. */
+    /** Sends a signal to the machine's systemd, and waits for the container to exit. */
     async function end(signal: NodeJS.Signals): Promise<void> {
       const ended = once(child, "exit");
       process.kill(Number(run(home, "sh", "-c", `echo ${init}`)), signal);

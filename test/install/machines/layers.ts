@@ -1,4 +1,7 @@
-/** The folders from which the trials' machines are made. They are built once, and kept in a cache that several runs can share. */
+/**
+ * Builds the file system layers of the trial machines. Each is built once, and stored in a cache that several
+ * runs can share.
+ */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -58,7 +61,7 @@ export class Layers {
     mkdirSync(this.cache, { recursive: true });
   }
 
-  /** Returns a new folder, which is removed when this process ends. */
+  /** Creates a temporary directory, which is removed when this process exits. */
   scratch(): string {
     return directoryEndsWithUs(mkdtempSync(join(this.cache, "run-")));
   }
@@ -73,7 +76,7 @@ export class Layers {
     return path;
   }
 
-  /** Unpacks Debian's packages, so that nothing is installed on this machine. */
+  /** Downloads and unpacks Debian packages, without installing them on this machine. */
   unpacked(name: string, ...packages: readonly string[]): Promise<string> {
     return this.#cached(name, (folder, scratch) => {
       run(scratch, "apt-get", "download", ...packages);
@@ -100,7 +103,10 @@ export class Layers {
     return `checkout-${sourcesHash()}`;
   }
 
-  /** Returns a folder with this checkout's `release.tar`. The stories take its version and its client from `lib/node_modules/troika`. */
+  /**
+   * Returns a directory that contains this checkout's `release.tar`. The scenarios read the version and load
+   * the client from its `lib/node_modules/troika`.
+   */
   archive(): Promise<string> {
     return this.#cached(`${this.#ofCheckout()}-archive`, async (folder, scratch) => {
       const troika = join(folder, "lib/node_modules/troika");
@@ -112,8 +118,9 @@ export class Layers {
   }
 
   /**
-   * Returns what `npm install -g` makes of both packages of this checkout, or of a commit. The folder also contains the packed files,
-   * npm, and its cache, with which a machine can install them without a registry.
+   * Installs both packages of this checkout, or of `commit`, with `npm install -g`, and returns the prefix
+   * directory. It also contains the tarballs, npm and npm's cache, so that a machine can install them without
+   * a registry.
    */
   packages(commit?: string): Promise<string> {
     return this.#cached(`${commit ?? this.#ofCheckout()}-npm`, async (folder, scratch) => {
@@ -139,7 +146,10 @@ export class Layers {
   }
 }
 
-/** Adds the files of `guest.sh` to the root of a machine. The Node for its clients is on no PATH. */
+/**
+ * Copies `guest.sh` and its supporting files into a machine's root. The Node binary for the test clients is
+ * kept off the PATH.
+ */
 export function addGuest(root: string): void {
   cpSync(process.execPath, join(root, "trial/node"));
   for (const name of globSync("*.{sh,mjs}", { cwd: import.meta.dirname }))

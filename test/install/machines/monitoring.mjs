@@ -8,8 +8,10 @@ const RATES = "TroikaCommitSlow|TroikaServerErrors|TroikaOperationsFail";
 const [down, startedAt] = [process.argv.slice(2), Date.now()];
 
 /**
+ * Runs a Prometheus query.
+ *
  * @param {string} query
- * @returns {Promise<Record<string, string>[]>} the labels of each series
+ * @returns {Promise<Record<string, string>[]>} The labels of each series.
  */
 async function series(query) {
   const response = await fetch(`http://localhost:9090/api/v1/query?${new URLSearchParams({ query })}`);

@@ -1,6 +1,7 @@
 /**
- * Cuts the power of a virtual machine during uploads, and looks for all that its server has confirmed. A container cannot show this,
- * because its writes stay in this machine's cache. `--cache FOLDER` keeps Debian and the packages between runs.
+ * Cuts the power to a virtual machine during uploads, and checks that everything the server acknowledged has
+ * survived. A container can't test this, because its writes survive in the host's page cache.
+ * `--cache FOLDER` keeps Debian and the packages between runs.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -28,7 +29,7 @@ const { values } = parseArgs({ options: { cache: { type: "string" } } });
 const layers = new Layers(values.cache);
 const work = layers.scratch();
 
-/** This kernel needs no initrd. */
+/** Downloads Debian's cloud kernel, which boots without an initrd, and returns its path. */
 async function fetchKernel(): Promise<string> {
   const [name = ""] =
     /linux-image-\d\S+/.exec(run(work, "apt-cache", "depends", "linux-image-cloud-amd64")) ?? [];
@@ -50,7 +51,10 @@ async function createDisks(): Promise<void> {
   writeFileSync(join(work, "confirmed.img"), "\n".repeat(4_096));
 }
 
-/** Runs one function of `guest.sh`. The machine is killed when the guest has confirmed enough uploads, and later guests get their list. */
+/**
+ * Boots the VM and runs one function of `guest.sh`. The VM is killed once it has acknowledged enough uploads,
+ * which are recorded for the next boot to check.
+ */
 async function boot(kernel: string, stage: string): Promise<void> {
   console.log(`== ${stage}`);
   // A kill loses the guest's cache, but never this machine's, so qemu need not sync the images.

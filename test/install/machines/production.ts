@@ -36,7 +36,10 @@ export const production: Story = async (fresh) => {
   ]);
   const hook = block("security", "RENEWED_LINEAGE");
 
-  /** @param down The replica that monitoring must report, if any. */
+  /**
+   * Checks the tenants, each host's commands, and monitoring. `down` lists the replicas that must be reported
+   * as down.
+   */
   async function check(hosts: readonly Container[], ...down: readonly string[]): Promise<void> {
     await on(office, "check_tenants");
     for (const host of hosts) await on(host, "check_own_commands", ...down);

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { endsWithUs } from "../../support/children.ts";
 import type { Container } from "./containers.ts";
 
-/** @param fresh starts the next machine */
+/** An end-to-end scenario. It calls `fresh` to start each new machine. */
 export type Story = (fresh: () => Promise<Container>) => Promise<void>;
 
 /** Runs a stage of `guest.sh` with its arguments. */

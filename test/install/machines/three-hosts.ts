@@ -1,4 +1,7 @@
-/** The stories of three installed hosts, with a store, a pool and a client that submits all the time. They need `WEED`. */
+/**
+ * Scenarios with three installed hosts, an S3 store, a pool, and a client that submits continuously. `WEED`
+ * must point to the SeaweedFS binary.
+ */
 import type { Container } from "./containers.ts";
 import { on, type Story } from "./story.ts";
 
@@ -23,7 +26,7 @@ async function lose(machine: Container): Promise<void> {
   await machine.crash();
 }
 
-/** Checks all promises on the hosts that run. */
+/** Checks the service from the client's machine, and then checks each running host. */
 async function check(
   workplace: Container,
   hosts: readonly Container[],
@@ -88,7 +91,10 @@ export const hosts: Story = async (fresh) => {
   await Promise.all([store, workplace, restored, fifth, sixth].map((machine) => machine.crash()));
 };
 
-/** Three hosts of 0.7.0 become equal, and replace their first one, before the upgrade is finalized. */
+/**
+ * Upgrades three 0.7.0 hosts, reinvites two so that any host can issue invitations, and replaces the first
+ * host before finalizing the upgrade.
+ */
 export const equal: Story = async (fresh) => {
   const [store, workplace] = await storeAndWorkplace(fresh);
   const [first, second, third] = [await fresh(), await fresh(), await fresh()];

@@ -1,4 +1,5 @@
-// Runs in the guest. `submit` submits tasks for ever, and records the accepted ones. `check` waits for new ones, and for the proofs of all.
+// Runs in the guest. `submit` submits tasks indefinitely and records the accepted ones. `check` waits until
+// new tasks are accepted, and then until every recorded task has a proof.
 import assert from "node:assert/strict";
 import { hash, randomBytes, randomInt } from "node:crypto";
 import { appendFileSync, readFileSync } from "node:fs";
@@ -15,14 +16,17 @@ const text = (path) => readFileSync(path, "utf8").trim();
 const accepted = () => text(ACCEPTED).split("\n").filter(Boolean);
 
 const clients = new Map();
-/** The operator gives the client the addresses that the installer prints. */
+/** Returns a client for the current addresses, which the operator copies from the installer's output. */
 function client() {
   const url = text("/disk/addresses");
   if (!clients.has(url)) clients.set(url, createClient({ url, token: text("/home/person/app/token") }));
   return clients.get(url);
 }
 
-/** Each function submits a task, and returns its id, its circuit and what its result must have. */
+/**
+ * Submits a task, and returns its ID, its circuit and a value that its result must contain. `block` does the
+ * same with a file.
+ */
 async function product() {
   const p = `${randomInt(2 ** 40)}`;
   const { task_id } = await client().tasks.submit("mul", { input: { p, s: "11" } });

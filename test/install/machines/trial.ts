@@ -1,7 +1,9 @@
 /**
- * Installs the release archive under a real systemd, in containers. The shell scripts have the stages and their checks.
- * Arguments: `--only STORY` runs one story. `--machines N` only starts fresh machines, until this process is ended.
- * `--cache FOLDER` keeps Debian and the packages between runs.
+ * Installs the release archive in containers that run real systemd. The stages and their checks are in the
+ * shell scripts.
+ *
+ * `--only STORY` runs one scenario. `--machines N` just starts fresh machines, which run until this process
+ * is killed. `--cache FOLDER` keeps Debian and the packages between runs.
  */
 import { parseArgs } from "node:util";
 import { BEFORE_STORED_TOKENS, COMMITS } from "../../release/releases.ts";

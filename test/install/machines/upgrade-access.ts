@@ -1,4 +1,7 @@
-/** Hosts of 0.7.0 and of 0.8.0 upgrade one by one, and the latter roll back. At each step, every token works exactly where it did before. */
+/**
+ * Upgrades 0.7.0 hosts and the last release's hosts one at a time, and rolls the latter back. After each
+ * step, every token must work exactly where it did before.
+ */
 import { on, type Story } from "./story.ts";
 
 export const access: Story = async (fresh) => {

@@ -1,4 +1,5 @@
-// Runs in the guest. `send COUNT` uploads files and submits tasks. `check FILE` looks for all that `send` has confirmed in that file.
+// Runs in the guest. `send COUNT` uploads files, submits tasks and prints each acknowledgment. `check FILE`
+// verifies that everything acknowledged in that output still exists.
 import assert from "node:assert/strict";
 import { hash, randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";

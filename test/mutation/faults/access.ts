@@ -1,4 +1,7 @@
-/** Faults in what operators rely on across hosts: only members serve, and every token can be listed and revoked. */
+/**
+ * Faults in access control across hosts: only members may serve requests, and every token can be listed and
+ * revoked.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 const HOSTS = "test/tokens/host-tokens.system.test.ts";

@@ -1,4 +1,4 @@
-/** Faults in what deletes from the folder of a backup, and in its job, which runs as root. */
+/** Faults in the code that deletes from a backup directory, and in the backup job, which runs as root. */
 import { type Mutation, test } from "../mutation.ts";
 
 export const backups: readonly Mutation[] = [
@@ -10,16 +10,19 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/generations.test.ts",
-      "a task that was deleted by mistake stays for a week, however often the job runs",
+      "an accidentally deleted task can be restored for a week, however often the job runs",
     ),
   },
   {
     id: "backup-dated-by-machine",
-    fault: "a machine with a wrong date pushes days out",
+    fault: "a wrong date on the backup machine expires generations early",
     file: "cli/backup/folder.ts",
     before: "created_at: origin.created_at,",
     after: "created_at: new Date().toISOString(),",
-    killer: test("test/backup/generations.test.ts", "a machine with a wrong date pushes no day out"),
+    killer: test(
+      "test/backup/generations.test.ts",
+      "a wrong date on the backup machine doesn't expire any generation early",
+    ),
   },
   {
     id: "backup-keeps-erased-inputs",
@@ -29,18 +32,18 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/generations.test.ts",
-      "a task that was deleted by mistake stays for a week, however often the job runs",
+      "an accidentally deleted task can be restored for a week, however often the job runs",
     ),
   },
   {
     id: "backup-deletes-foreign-folder",
-    fault: "a folder of the user expires like a generation",
+    fault: "a user's directory is deleted like an expired generation",
     file: "cli/backup/generations.ts",
     before: "GENERATIONS), EXPIRING)",
     after: "GENERATIONS), /./)",
     killer: test(
       "test/backup/generations.test.ts",
-      "the folder remembers --keep, and one of an older release keeps one backup until then",
+      "the directory remembers --keep, and a directory from an older release keeps one backup until --keep is passed",
     ),
   },
   {
@@ -49,7 +52,10 @@ export const backups: readonly Mutation[] = [
     file: "cli/backup/last-backup.ts",
     before: ".some(has) && (is_new || file_ids.length === 0)",
     after: ".every(has)",
-    killer: test("test/backup/generations.test.ts", "so does one that is moved elsewhere"),
+    killer: test(
+      "test/backup/generations.test.ts",
+      "an export that is moved out of the directory keeps its files",
+    ),
   },
   {
     id: "backup-ignores-forgotten-report",
@@ -57,7 +63,10 @@ export const backups: readonly Mutation[] = [
     file: "cli/backup/data-loss.ts",
     before: "hasForgotten(origin, settings)",
     after: "false",
-    killer: test("test/backup/generations.test.ts", "nor when its log has caught up"),
+    killer: test(
+      "test/backup/generations.test.ts",
+      "a server's rollback loses no backup after its log has caught up",
+    ),
   },
   {
     id: "backup-ignores-lost-work",
@@ -67,7 +76,7 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/generations.test.ts",
-      "nor when its log has caught up, and it takes no reports",
+      "a server's rollback loses no backup after its log has caught up, even if it rejects backup reports",
     ),
   },
   {
@@ -78,7 +87,7 @@ export const backups: readonly Mutation[] = [
     after: "origin.imported !== undefined",
     killer: test(
       "test/backup/generations.test.ts",
-      "a restored cluster goes on in the folder, and a backup that it has not imported stays",
+      "a restored cluster reuses the backup directory, and a newer backup that it didn't import is retained",
     ),
   },
   {
@@ -89,40 +98,40 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/disk-space.system.test.ts",
-      "old generations give way only if the new backup then fits, and a held one never does",
+      "old generations are evicted only if the new backup would then fit, and a set-aside backup is never evicted",
     ),
   },
   {
     id: "backup-makes-too-much-room",
-    fault: "all generations give way",
+    fault: "all generations are evicted, although fewer would free enough space",
     file: "cli/backup/lifecycle.ts",
     before: "if (fits(folder, needed)) break;",
     after: "",
     killer: test(
       "test/backup/disk-space.system.test.ts",
-      "old generations give way only if the new backup then fits, and a held one never does",
+      "old generations are evicted only if the new backup would then fit, and a set-aside backup is never evicted",
     ),
   },
   {
     id: "backup-trusts-deletion",
-    fault: "every generation gives way on a share that keeps what is deleted",
+    fault: "all generations are evicted on a share where deleting frees no space",
     file: "cli/backup/lifecycle.ts",
     before: "if (!is_freed) {",
     after: "if (false) {",
     killer: test(
       "test/backup/disk-space.system.test.ts",
-      "a disk that keeps what is deleted costs one generation, until its room comes back",
+      "if deleting frees no space, only one generation is evicted until the space is reclaimed",
     ),
   },
   {
     id: "held-backup-gives-way",
-    fault: "a backup that awaits a person gives way",
+    fault: "a backup that was set aside for review is evicted",
     file: "cli/backup/lifecycle.ts",
     before: "candidates = generationsIn(folder)",
     after: "candidates = [...heldIn(folder), ...generationsIn(folder)]",
     killer: test(
       "test/backup/disk-space.system.test.ts",
-      "old generations give way only if the new backup then fits, and a held one never does",
+      "old generations are evicted only if the new backup would then fit, and a set-aside backup is never evicted",
     ),
   },
   {
@@ -133,7 +142,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
-      "a task that was deleted by mistake stays for a week, however often the job runs",
+      "an accidentally deleted task can be restored for a week, however often the job runs",
     ),
   },
   {
@@ -144,29 +153,29 @@ export const backups: readonly Mutation[] = [
     after: "false",
     killer: test(
       "test/backup/integrity.test.ts",
-      "the cluster replaces a file only by bytes with the hash of its record",
+      "the cluster replaces a file only if the new content matches the recorded hash",
     ),
   },
   {
     id: "backup-job-in-open-folder",
-    fault: "the job of root deletes in a folder that a service can change",
+    fault: "root's backup job deletes files in a directory that a service can modify",
     file: "cli/install/backup-job.ts",
     before: '"files", GENERATIONS]',
     after: '"files"]',
     killer: test(
       "test/install/refusals.test.ts",
-      "root installs no backup job into a folder that a service could change",
+      "the backup job isn't installed for a directory that a service could modify",
     ),
   },
   {
     id: "import-takes-cut-copy",
-    fault: "a cut copy is imported with a warning",
+    fault: "an incomplete copy is imported with only a warning",
     file: "cli/backup/import.ts",
     before: "if (!flags.acceptLoss) requireWhole(path, backup, findings);",
     after: "",
     killer: test(
       "test/backup/integrity.test.ts",
-      "a cut copy is refused before anything changes, a flag accepts it, and a repeat adds the files",
+      "an incomplete copy is rejected up front unless --accept-loss is passed, and a later import adds the missing files",
     ),
   },
   {
@@ -175,10 +184,7 @@ export const backups: readonly Mutation[] = [
     file: "cli/backup/manifest.ts",
     before: "manifest.sha256 === sha256",
     after: "sha256",
-    killer: test(
-      "test/backup/integrity.test.ts",
-      "an export with one flipped bit is refused, wherever the bit is",
-    ),
+    killer: test("test/backup/integrity.test.ts", "an export with a flipped bit at any position is rejected"),
   },
   {
     id: "import-mixes-backups",
@@ -188,18 +194,18 @@ export const backups: readonly Mutation[] = [
     after: "of linesIn(join(path, EXPORT))) yield without",
     killer: test(
       "test/backup/integrity.test.ts",
-      "an import uses one backup or stops, if the folder is renewed before %s",
+      "an import never mixes two backups when the backup is replaced before %s",
     ),
   },
   {
     id: "backup-keeps-leftovers",
-    fault: "the files of a failed night keep the disk full",
+    fault: "files left by a failed run keep the disk full",
     file: "cli/backup/folder.ts",
     before: "return removeOtherFiles(target.folder, needed, requireLease);",
     after: "return Promise.resolve();",
     killer: test(
       "test/backup/disk-space.system.test.ts",
-      "a backup succeeds after a failed night has filled the disk",
+      "a backup succeeds after a failed run has filled the disk",
     ),
   },
   {
@@ -210,7 +216,7 @@ export const backups: readonly Mutation[] = [
     after: "[",
     killer: test(
       "test/backup/generations.test.ts",
-      "a share that can neither sync a folder nor link a file keeps generations",
+      "generations work on a network share without directory fsync or hard links",
     ),
   },
   {
@@ -221,7 +227,7 @@ export const backups: readonly Mutation[] = [
     after: "linkSync(from, to);\n  } catch (refusal) {\n    throw refusal;",
     killer: test(
       "test/backup/generations.test.ts",
-      "a share that can neither sync a folder nor link a file keeps generations",
+      "generations work on a network share without directory fsync or hard links",
     ),
   },
   {
@@ -232,7 +238,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
-      "a server that is set back loses no backup while its log is shorter",
+      "a server's rollback loses no backup while its log is still shorter",
     ),
   },
   {
@@ -243,7 +249,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
-      "a generation that reuses the links of an expired one has its own files, and no erased input stays",
+      "a generation that reuses an expired one's hard links contains the right files and no erased inputs",
     ),
   },
   {
@@ -254,7 +260,7 @@ export const backups: readonly Mutation[] = [
     after: "true",
     killer: test(
       "test/backup/generations.test.ts",
-      "a generation that reuses the links of an expired one has its own files, and no erased input stays",
+      "a generation that reuses an expired one's hard links contains the right files and no erased inputs",
     ),
   },
   {
@@ -265,7 +271,7 @@ export const backups: readonly Mutation[] = [
     after: "!seen.has(name)",
     killer: test(
       "test/backup/shared-folder.system.test.ts",
-      "a backup waits for that of another machine, however long it takes",
+      "a backup waits for another machine's backup, however long it takes",
     ),
   },
   {
@@ -276,7 +282,7 @@ export const backups: readonly Mutation[] = [
     after: "",
     killer: test(
       "test/backup/generations.test.ts",
-      "the cluster knows its last backup, and a report changes nothing else",
+      "the cluster records its last backup, and the report changes no other state",
     ),
   },
   {
@@ -287,7 +293,7 @@ export const backups: readonly Mutation[] = [
     after: "ExecStartPost=-+",
     killer: test(
       "test/install/backup-job.test.ts",
-      "a job that cannot save the server's settings fails, and says so",
+      "the job fails with an explanation if it can't save the server's settings",
     ),
   },
   {

@@ -46,7 +46,7 @@ export const client: readonly Mutation[] = [
   },
   {
     id: "hurries-overloaded",
-    fault: "clients ask an overloaded leader again before it wants them to",
+    fault: "clients retry an overloaded leader sooner than it asked them to",
     file: "src/client/errors.ts",
     before: '["overloaded", "rate-limited",',
     after: '["rate-limited",',
@@ -81,7 +81,7 @@ export const client: readonly Mutation[] = [
   },
   {
     id: "new-key-for-repeat",
-    fault: "a task whose answer was lost is there twice",
+    fault: "a task is submitted twice if the response is lost",
     file: "src/client/create.ts",
     before:
       'const key = options.idempotency_key ?? crypto.randomUUID();\n    const created = await postJson<Body>(path, body, expects, options, {\n      headers: { "idempotency-key": key },\n    });',
@@ -125,7 +125,7 @@ export const client: readonly Mutation[] = [
   },
   {
     id: "operation-carried-out-twice",
-    fault: "an operation is carried out twice after a cut",
+    fault: "an operation is executed twice after a disconnect",
     file: "src/client/operations.ts",
     before: "if (operation === undefined || operation.log_index <= after) continue;",
     after: "if (operation === undefined) continue;",

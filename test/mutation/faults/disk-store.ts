@@ -1,4 +1,4 @@
-/** Faults in the disk store, and on the way from it to a bucket. */
+/** Faults in the disk store, and in migrating from it to a bucket. */
 import { type Mutation, test } from "../mutation.ts";
 
 export const diskStore: readonly Mutation[] = [
@@ -37,7 +37,7 @@ export const diskStore: readonly Mutation[] = [
   },
   {
     id: "disk-room-counted-twice",
-    fault: "parts that arrive together take the room of the Raft log",
+    fault: "concurrent uploads use the disk space reserved for the Raft log",
     file: "cli/disk-store/room.ts",
     before: " - this.#writing_bytes",
     after: "",

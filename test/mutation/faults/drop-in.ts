@@ -1,4 +1,4 @@
-/** Faults by which `troika/snarkjs` would show a secret to the cluster. */
+/** Faults that would make `troika/snarkjs` reveal private inputs to the cluster. */
 import { type Mutation, test } from "../mutation.ts";
 
 const CLEAR = "test/drop-in/clear-inputs.test.ts";

@@ -1,4 +1,7 @@
-/** Faults in what is sent before it is durable, what is written together, and what is restored. */
+/**
+ * Faults in Raft's durability: sending before a write is durable, write ordering, and recovery after a
+ * restart.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 const TESTS = "test/raft/durability.test.ts";

@@ -201,7 +201,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "leader-gone-in-other-term",
-    fault: "late news of the end of a leader also counts for the next one",
+    fault: "a late report that a leader has exited is applied to its successor",
     file: "src/raft/node.ts",
     before: " || term !== state.term)",
     after: ")",

@@ -1,4 +1,7 @@
-/** Faults by which a mark of failure outlives its evidence, or work grows faster than the queue. */
+/**
+ * Faults in which a failure is still held against a worker or task after a recovery, or in which scheduling
+ * cost grows faster than the queue.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 export const evidence: readonly Mutation[] = [
@@ -26,7 +29,7 @@ export const evidence: readonly Mutation[] = [
   },
   {
     id: "recoveries-outlive-failures",
-    fault: "a second bad image rents the whole fleet",
+    fault: "a second broken machine image makes the autoscaler start the entire fleet",
     file: "src/state-machine/apply/failures.ts",
     before: "before?.paused_until === undefined",
     after: "false",

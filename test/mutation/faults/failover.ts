@@ -1,4 +1,7 @@
-/** Faults that leave a cluster or its clients waiting for a silent replica, or that take it for a living one. */
+/**
+ * Faults that leave a cluster or its clients waiting for an unresponsive replica, or that treat it as
+ * healthy.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 const table = (title: string) => test("test/failover/table.cluster.test.ts", title);
@@ -27,7 +30,7 @@ export const failover: readonly Mutation[] = [
   },
   {
     id: "silent-host-not-left",
-    fault: "a wait stays at a frozen host for a minute",
+    fault: "a long poll hangs on a frozen host for a minute",
     file: "src/client/silent-hosts.ts",
     before: "if (others.length === 0) return",
     after: "if (others.length >= 0) return",
@@ -99,7 +102,7 @@ export const failover: readonly Mutation[] = [
   },
   {
     id: "overdue-job-unnoticed",
-    fault: "on Cloudflare, no delay ends while the leader of an idle cluster is frozen",
+    fault: "on Cloudflare, delayed tasks never become due while an idle cluster's leader is frozen",
     file: "src/replica/replica.ts",
     before: " || engine.hasOverslept",
     after: "",

@@ -1,4 +1,7 @@
-/** Faults in the failure rules. The fleet simulator alone finds those whose killer is an incident. */
+/**
+ * Faults in how task failures are counted and retried. Those whose killer is an incident test are detected by
+ * the fleet simulator alone.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 const incident = (name: string) => test("test/simulated-fleet/incidents.test.ts", name);
@@ -14,7 +17,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "no-circuit-streak",
-    fault: "broken machines with ever new ids fail a backlog",
+    fault: "broken machines that keep changing their IDs fail the entire backlog",
     file: "src/state-machine/apply/failures.ts",
     before: "[state.workers.get(attempt.worker_id)?.streaks, state.streaks]",
     after: "[state.workers.get(attempt.worker_id)?.streaks]",
@@ -22,7 +25,8 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "guilty-tasks-excuse",
-    fault: "bad tasks at the end of a queue excuse each other for a day",
+    fault:
+      "bad tasks at the end of a queue are retried for a day, because their failures are blamed on the machine",
     file: "src/state-machine/apply/failures.ts",
     before: " && task.attempts_spent < GUILTY_ATTEMPTS",
     after: "",
@@ -30,7 +34,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "proof-keeps-streak",
-    fault: "bad tasks among good ones wait like those of a broken machine",
+    fault: "bad tasks among good ones are retried as if the machine were broken",
     file: "src/state-machine/apply/failures.ts",
     before: "if (state.streaks.length > 0) state.streaks =",
     after: "if (state.streaks.length < 0) state.streaks =",
@@ -116,7 +120,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "yielding-idles",
-    fault: "a repaired machine idles for nine times its last try",
+    fault: "a repaired machine idles for nine times the duration of its last attempt",
     file: "src/state-machine/apply/candidates.ts",
     before: '(this.#doubted === "last" ? pop(true) : undefined)',
     after: "undefined",
@@ -164,7 +168,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "weekend-counts",
-    fault: "time without workers ends a task",
+    fault: "a task fails because time without any workers counts against it",
     file: "src/state-machine/apply/last-round.ts",
     before: "Math.min(now - failing.failed_at, gap_max_ms)",
     after: "now - failing.failed_at",
@@ -188,7 +192,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "round-awaits-newcomers",
-    fault: "machines with ever new ids keep a task open",
+    fault: "machines that keep changing their IDs prevent a failing task from ever finishing",
     file: "src/state-machine/apply/last-round.ts",
     before: " || first_registered_at > overdue_at",
     after: "",
@@ -212,7 +216,8 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "wait-forgets-attempts",
-    fault: "a task loses its time for lost connections when its record drops the failures of unfit machines",
+    fault:
+      "a task's retry window for connection errors shrinks when old attempts are dropped from its record",
     file: "src/replica/leader/fault-wait.ts",
     before: " dropped_by,",
     after: "",
@@ -220,7 +225,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "wait-not-extended",
-    fault: "the failures of unfit machines use up the time that a task has for lost connections",
+    fault: "failures on unsuitable machines use up a task's retry window for connection errors",
     file: "src/replica/leader/fault-wait.ts",
     before: " + extension_ms",
     after: "",
@@ -258,7 +263,7 @@ export const failures: readonly Mutation[] = [
   },
   {
     id: "upgrade-keeps-rests",
-    fault: "a task rests for 36 hours after an upgrade",
+    fault: "a task stays in backoff for 36 hours after an upgrade",
     file: "src/state-machine/scheduling/legacy/avoidance.ts",
     before: "if (rules >= RULE.blamesByEvidence) return undefined;",
     after: "",

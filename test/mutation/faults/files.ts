@@ -23,7 +23,7 @@ export const files: readonly Mutation[] = [
   },
   {
     id: "files-ignored-by-function",
-    fault: "a function that knows no files proves another input",
+    fault: "a prover function without file support ignores a task's files and proves the wrong input",
     file: "worker-sim/pool/library.ts",
     before: "if (isRead) return returned;",
     after: "return returned;",

@@ -1,4 +1,4 @@
-/** Faults in the wait for new rules, and in finalizing an upgrade. */
+/** Faults in finalizing an upgrade, and in deferring the new state machine version until then. */
 import { type Mutation, test } from "../mutation.ts";
 
 const VIRTUAL = "test/replica/finalize.test.ts";
@@ -76,7 +76,7 @@ export const finalizing: readonly Mutation[] = [
   },
   {
     id: "older-cluster-keeps-its-rules",
-    fault: "a cluster of an older release does not rise to the rules of the last one",
+    fault: "an older release's cluster doesn't advance to the last release's state machine version",
     file: "src/state-machine/rules.ts",
     before: "Math.max(AUTOMATIC_RULES, founded ?? 1, applied)",
     after: "Math.max(founded ?? 1, applied)",

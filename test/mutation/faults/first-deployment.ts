@@ -1,4 +1,4 @@
-/** Faults with which a deployment to Cloudflare harms a cluster that exists. */
+/** Faults that let a Cloudflare deployment damage an existing cluster. */
 import { type Mutation, test } from "../mutation.ts";
 
 const GUARDS = "test/cli/first-deployment-guards.system.test.ts";

@@ -1,43 +1,52 @@
-/** Faults in the founding and the addresses of own hosts. Their tests run on real processes. */
+/**
+ * Faults in bootstrapping self-hosted clusters and tracking their hosts' addresses. Their tests use real
+ * processes.
+ */
 import { type Mutation, test } from "../mutation.ts";
 
 const TESTS = "test/hosts/incidents.test.ts";
-const ALONE = test(TESTS, "a host that has had peers founds no cluster alone, and can be replaced");
-const UPGRADED = test(TESTS, "an upgraded host marks its cluster, and can still shrink and be restored");
+const ALONE = test(
+  TESTS,
+  "a host that lost its storage doesn't bootstrap a second cluster, and can be replaced",
+);
+const UPGRADED = test(
+  TESTS,
+  "an upgraded host writes its joined marker, and its cluster can still shrink and be restored",
+);
 const TWO_HOSTS = test(
   TESTS,
-  "the first of two hosts asks the second before it founds a cluster on a new machine",
+  "the first of two hosts, rebuilt from scratch, checks with the second before bootstrapping",
 );
 const STOPS = test(
   TESTS,
-  "a second cluster stops beside an idle first one, keeps its data, and can be replaced",
+  "an accidental second cluster stops serving even if the real one is idle, keeps its data, and can be replaced",
 );
 const NO_MAJORITY = test(
   TESTS,
-  "a host without a majority neither stops a second cluster nor passes tasks to it",
+  "a host without a quorum neither shuts down a second cluster nor forwards tasks to it",
 );
 const SHRUNK = test(
   TESTS,
-  "a sole voter that has had peers does not stop for the leader of another founding",
+  "a sole voter that once had peers keeps serving when another cluster's leader contacts it",
 );
-const ADDRESSES = test(TESTS, "all hosts of a grown cluster get new addresses");
+const ADDRESSES = test(TESTS, "all hosts of an expanded cluster can change their addresses together");
 const MOVE = test(
   TESTS,
   "a host moves to a new machine while the old one runs, and the others keep their old files",
 );
 const RESTORED = test(
   TESTS,
-  "a follower with a restored disk is named with its remedy, in its log and by `cluster`",
+  "a follower whose disk was rolled back is reported with a fix, both in the log and by `cluster`",
 );
 
 export const hosts: readonly Mutation[] = [
   {
     id: "partner-left-behind",
-    fault: "the second of two learners does not get its vote with the first",
+    fault: "the second of two learners isn't promoted together with the first",
     file: "src/replica/membership/membership-changes.ts",
     before: "[change.node_id, change.with ?? []].flat()",
     after: "[change.node_id]",
-    killer: test("test/hosts/joins.test.ts", "two learners get their votes together, or neither does"),
+    killer: test("test/hosts/joins.test.ts", "two learners are promoted together or not at all"),
   },
   {
     id: "marker-ignored",
@@ -113,7 +122,7 @@ export const hosts: readonly Mutation[] = [
   },
   {
     id: "stopped-after-shrinking",
-    fault: "a cluster that has shrunk to one host stops for another founding",
+    fault: "a cluster that has shrunk to one host shuts down when a different cluster contacts it",
     file: "src/replica/peer-handlers.ts",
     before: "engine?.hasHadPeers !== false",
     after: "engine?.members.ids.length !== 1",

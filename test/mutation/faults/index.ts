@@ -1,4 +1,4 @@
-/** All faults that `npm run mutate` puts into the code, one at a time. */
+/** The list of all faults, which `npm run mutate` injects one at a time. */
 
 import type { Mutation } from "../mutation.ts";
 import { access } from "./access.ts";
@@ -81,7 +81,7 @@ export const mutations: readonly Mutation[] = [
   ...firstDeployment,
 ];
 
-/** Throws if there is no mutation with this id. */
+/** Looks up a mutation by ID. Throws if it doesn't exist. */
 export function mutationNamed(id: string): Mutation {
   const found = mutations.find((mutation) => mutation.id === id);
   if (found === undefined) {

@@ -27,7 +27,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/backup-job.ts",
     before: "requireMounted(root, folder)",
     after: '"/"',
-    killer: test(REFUSALS, "a backup needs its disk, and a folder that is safe to use"),
+    killer: test(REFUSALS, "--backup-to requires a mounted disk and a safe directory"),
   },
   {
     id: "backup-open-to-services",
@@ -35,7 +35,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/backup-job.ts",
     before: 'for (const name of ["", "files", GENERATIONS]) requireProtected(join(folder, name));',
     after: "",
-    killer: test(REFUSALS, "a backup needs its disk, and a folder that is safe to use"),
+    killer: test(REFUSALS, "--backup-to requires a mounted disk and a safe directory"),
   },
   {
     id: "unit-takes-any-text",
@@ -43,7 +43,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/backup-job.ts",
     before: "  unitWord(folder);\n",
     after: "",
-    killer: test(REFUSALS, "a backup needs its disk, and a folder that is safe to use"),
+    killer: test(REFUSALS, "--backup-to requires a mounted disk and a safe directory"),
   },
   {
     id: "dry-run-installs",
@@ -61,7 +61,7 @@ export const install: readonly Mutation[] = [
     after: "false",
     killer: test(
       REFUSALS,
-      "without root, without systemd, or with a Node of one user, the installer says what to do",
+      "the installer explains what to do without root, without systemd, or with a per-user Node",
     ),
   },
   {
@@ -70,7 +70,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/machine.ts",
     before: 'return link ?? (dirname(execPath) === "/usr/bin" ? execPath : PATHS.node);',
     after: "return execPath;",
-    killer: test(REFUSALS, "the services get a path to Node that outlasts its upgrades"),
+    killer: test(REFUSALS, "services use a Node path that survives Node upgrades"),
   },
   {
     id: "upgrade-makes-new-keys",
@@ -78,7 +78,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/inspect.ts",
     before: "missing.length === 0",
     after: "true",
-    killer: test(LOSSES, "an upgrade makes no new keys if %s is missing"),
+    killer: test(LOSSES, "an upgrade doesn't generate new keys if %s is missing"),
   },
   {
     id: "restore-over-server",
@@ -86,10 +86,7 @@ export const install: readonly Mutation[] = [
     file: "cli/install/plan-restore.ts",
     before: 'found.type !== "installed" && found.restore.export_id === record.export_id',
     after: "true",
-    killer: test(
-      LOSSES,
-      "a restore can be repeated after the first backup has made its export a generation, or has replaced it",
-    ),
+    killer: test(LOSSES, "a restore can be rerun after a new backup has archived or replaced its export"),
   },
   {
     id: "installers-at-once",
@@ -97,6 +94,9 @@ export const install: readonly Mutation[] = [
     file: "cli/install/machine.ts",
     before: 'await withFolderLock({ folder, name: "install", busy }, async () => {',
     after: "await Promise.resolve().then(async () => {",
-    killer: test(LOSSES, "an installation waits for another one, but not for a lock that any user can take"),
+    killer: test(
+      LOSSES,
+      "an installation is blocked by another installation, but not by a lock that any user can take",
+    ),
   },
 ];

@@ -6,7 +6,7 @@ const killer = (title: string) => test("test/worker-sim/learned-addresses.unit.t
 export const learnedAddresses: readonly Mutation[] = [
   {
     id: "learned-founding-unchecked",
-    fault: "a host of another founding gets the pool's token",
+    fault: "the pool sends its token to a host of a different cluster",
     file: "worker-sim/pool/connection/address-book.ts",
     before: "({ founding_id }) => founding_id === this.founding_id",
     after: "() => true",

@@ -39,7 +39,7 @@ export const links: readonly Mutation[] = [
   },
   {
     id: "removal-outlasts-router",
-    fault: "each new leader gives a leaving replica the whole time again, and the router gives up",
+    fault: "each new leader restarts a departing replica's grace period, so the router times out",
     file: "src/replica/membership/membership-changes.ts",
     before: "Math.min(WORK_MS_MAX, wait_ms - COMMIT_MS)",
     after: "WORK_MS_MAX",
@@ -57,7 +57,7 @@ export const links: readonly Mutation[] = [
   },
   {
     id: "large-call-given-up",
-    fault: "a large entry never crosses a thin line",
+    fault: "a large entry is never delivered over a low-bandwidth link",
     file: PEERS,
     before: "usual_ms, state.characters)",
     after: "usual_ms, 0)",
@@ -89,7 +89,7 @@ export const links: readonly Mutation[] = [
   },
   {
     id: "heartbeat-sent-once",
-    fault: "one dropped packet on a full line can cost an election",
+    fault: "one dropped packet on a saturated link can trigger an election",
     file: PEERS,
     before: "!isLimited && this.isCongested(to)",
     after: "false",
@@ -108,7 +108,7 @@ export const links: readonly Mutation[] = [
   },
   {
     id: "snapshot-chunk-given-up",
-    fault: "a snapshot never crosses a thin line",
+    fault: "a snapshot is never delivered over a low-bandwidth link",
     file: PEERS,
     before: "TRANSFER_TIMEOUT_MS, ANSWER_CHARACTERS_MAX)",
     after: "TRANSFER_TIMEOUT_MS, 0)",

@@ -76,7 +76,7 @@ export const memory: readonly Mutation[] = [
     after: "body.length !== knownExponentiation(imports + i).length",
     killer: test(
       FILES_TEST,
-      "leaves a function that differs in one instruction, and any other file, as it is",
+      "isn't applied to a function that differs by one instruction, or to any other file",
     ),
   },
   {

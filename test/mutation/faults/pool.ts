@@ -91,7 +91,7 @@ export const pool: readonly Mutation[] = [
   },
   {
     id: "progress-stuck-in-past",
-    fault: "progress is shown by how long the first proof took",
+    fault: "progress is always estimated from the duration of the first proof",
     file: "worker-sim/pool/jobs/progress.ts",
     before: "before + WEIGHT_OF_LATEST * (duration_ms - before)",
     after: "before",

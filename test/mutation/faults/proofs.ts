@@ -12,7 +12,10 @@ export const proofs: readonly Mutation[] = [
     file: "src/proofs/systems/groth16/batch.ts",
     before: "crypto.getRandomValues(new Uint8Array(WEIGHT_BYTES))",
     after: "new Uint8Array(WEIGHT_BYTES)",
-    killer: test(BATCH, "on %s, two proofs whose errors cancel fail, and the third does not"),
+    killer: test(
+      BATCH,
+      "on %s, a batch rejects two proofs whose errors cancel out, and accepts a valid third",
+    ),
   },
   {
     id: "any-point-of-the-twist",
@@ -22,7 +25,7 @@ export const proofs: readonly Mutation[] = [
     after: "inG2: () => true,",
     killer: test(
       BATCH,
-      "the subgroup check by the endomorphism refuses a point of each prime order of the cofactor",
+      "the endomorphism subgroup check rejects a torsion point for each prime factor of the cofactor",
     ),
   },
   {
@@ -47,7 +50,10 @@ export const proofs: readonly Mutation[] = [
     file: SP1,
     before: "if (values_digest.join() !== digest.join() &&",
     after: "if (false &&",
-    killer: test(SP1_TESTS, "other public values are refused, also if the file states their hash"),
+    killer: test(
+      SP1_TESTS,
+      "changed public values are rejected, even if their hash in the file is updated too",
+    ),
   },
   {
     id: "sp1-unverified",
@@ -55,6 +61,6 @@ export const proofs: readonly Mutation[] = [
     file: SP1,
     before: "if (!sp1Verifies(proof, expected))",
     after: "if (false)",
-    killer: test(SP1_TESTS, "a changed bit is refused in every part of the file"),
+    killer: test(SP1_TESTS, "a flipped bit is detected in every part of the file"),
   },
 ];

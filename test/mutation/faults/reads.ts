@@ -72,7 +72,7 @@ export const reads: readonly Mutation[] = [
   {
     id: "requester-of-another-term",
     fault:
-      "a leader takes the question of a replica for a confirmation, although that replica may have voted for another leader",
+      "a leader treats a replica's read request as confirming its leadership, although that replica may have voted for another leader",
     file: "src/raft/leader.ts",
     before: "      requester?.term === term &&\n",
     after: "      requester !== undefined &&\n",
@@ -83,8 +83,7 @@ export const reads: readonly Mutation[] = [
   },
   {
     id: "requester-without-majority",
-    fault:
-      "a leader takes the question of one replica for the confirmation of a majority, also in a group of five",
+    fault: "a leader treats one replica's read request as confirmation by a quorum, even with five voters",
     file: "src/raft/leader.ts",
     before: "      this.#tracker.isQuorum((voter) => voter === own || voter === requester.replica);\n",
     after: "      this.#tracker.isVoter(requester.replica);\n",

@@ -146,7 +146,7 @@ export const replica: readonly Mutation[] = [
   },
   {
     id: "greedy-client-keeps-places",
-    fault: "one client takes all places for event streams",
+    fault: "one client uses up all event stream slots",
     file: "src/replica/events/client-slots.ts",
     before: "if (this.#count >= CLIENT_SLOTS_MAX && !this.#makeRoom(owner)) return undefined;",
     after: "if (this.#count >= CLIENT_SLOTS_MAX) return undefined;",
@@ -274,7 +274,7 @@ export const replica: readonly Mutation[] = [
   },
   {
     id: "silent-leader-replaced",
-    fault: "a follower takes a leader that does not answer for gone",
+    fault: "a follower mistakes an unresponsive leader for one that has exited",
     file: "src/replica/membership/leader-check.ts",
     before: "(await this.#leads(leader)) === false && (await this.#leads(leader)) === false",
     after: "(await this.#leads(leader)) !== true",

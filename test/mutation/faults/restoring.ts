@@ -1,9 +1,9 @@
-/** Faults in restores, of files and of a disk. */
+/** Faults in restoring files from a backup, or a host from a disk image. */
 import { type Mutation, test } from "../mutation.ts";
 
 const OLD_DISK = test(
   "test/hosts/old-disk.test.ts",
-  "a host with an old disk gets no tasks from the others, and fails the check",
+  "a host restored from an old disk image receives no forwarded tasks, and fails --check",
 );
 const killer = (title: string) => test("test/backup/restore.test.ts", title);
 
@@ -23,7 +23,7 @@ export const restoring: readonly Mutation[] = [
     before: "if (export_id !== undefined && !accepts_import && !(is_imported && repairs))",
     after: "if (false)",
     killer: killer(
-      "can be abandoned after a client has used the cluster, which then takes no more of its files",
+      "can be abandoned after a client has written to the cluster, which then rejects further imported files",
     ),
   },
   {
@@ -32,7 +32,7 @@ export const restoring: readonly Mutation[] = [
     file: "src/router/routes/restored-files.ts",
     before: "restore.value.unknown_files.includes(idOf(name))",
     after: "true",
-    killer: killer("restores data and files under their keys, and can be repeated"),
+    killer: killer("restores the data and the files under their original keys, and is idempotent"),
   },
   {
     id: "damaged-file-restored",
@@ -44,7 +44,8 @@ export const restoring: readonly Mutation[] = [
   },
   {
     id: "routed-to-old-disk",
-    fault: "a host whose disk is older than the growth commits the tasks of other hosts alone",
+    fault:
+      "a host restored from a disk image that predates the other hosts commits their tasks without a quorum",
     file: "src/peer-entrance.ts",
     before: "return !hasHadPeers;",
     after: "return false;",
@@ -52,7 +53,7 @@ export const restoring: readonly Mutation[] = [
   },
   {
     id: "check-passes-old-disk",
-    fault: "the check passes over two clusters of one founding",
+    fault: "--check passes although two separate clusters share one identity",
     file: "cli/cluster/cluster-survey.ts",
     before: " ?? forkOf(all)",
     after: "",

@@ -82,7 +82,7 @@ export const router: readonly Mutation[] = [
   },
   {
     id: "lost-write-denied",
-    fault: "a write that may have happened is answered as not done",
+    fault: "a write that may have been committed is reported as having had no effect",
     file: "src/router/cluster-client/leader-search.ts",
     before: '...(writes && failure.overloaded !== "shed" && { maybeHappened: true }),',
     after: "",
@@ -153,7 +153,7 @@ export const router: readonly Mutation[] = [
   },
   {
     id: "abandoned-slot",
-    fault: "computations of clients that left keep their places",
+    fault: "computations for disconnected clients keep their concurrency slots",
     file: "src/router/compute/concurrency-limiter.ts",
     before: "Math.abs(now - moved_at) < ABANDONED_MS",
     after: "now - moved_at < 3_600_000",

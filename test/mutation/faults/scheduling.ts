@@ -108,7 +108,7 @@ export const scheduling: readonly Mutation[] = [
   },
   {
     id: "unfit-use-second-wait",
-    fault: "the failures of unfit machines use up the time for lost connections",
+    fault: "failures on unsuitable machines use up the retry window for connection errors",
     file: "src/state-machine/apply/last-round.ts",
     before: ' || cause !== "transient"',
     after: "",
@@ -196,7 +196,7 @@ export const scheduling: readonly Mutation[] = [
   },
   {
     id: "interrupted-stays-first",
-    fault: "a task that gets each pool drained holds up a backlog forever",
+    fault: "a task during which every pool is drained blocks the backlog forever",
     file: "src/state-machine/apply/interruptions.ts",
     before: "const INTERRUPTIONS_MAX = 10;",
     after: "const INTERRUPTIONS_MAX = 10_000;",
@@ -207,7 +207,7 @@ export const scheduling: readonly Mutation[] = [
   },
   {
     id: "interrupted-urgent-stays-first",
-    fault: "an urgent task that gets each pool drained keeps the head of the queue",
+    fault: "an urgent task during which every pool is drained stays at the head of the queue",
     file: "src/state-machine/apply/interruptions.ts",
     before: " + Math.max(0, pending.priority) * PRIORITY_STEP_MS",
     after: "",

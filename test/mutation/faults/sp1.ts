@@ -5,11 +5,11 @@ const MISTAKES = "test/proofs/sp1-compressed/mistakes.cluster.test.ts";
 const OUTCOMES = "worker-sim/pool/jobs/job-outcomes.ts";
 const ANSWERED = test(
   MISTAKES,
-  "a program with another key pauses its circuit and keeps running, the tasks wait, and a restart ends the pause",
+  "a program key mismatch pauses the circuit until the pool restarts, without killing the prover or failing tasks",
 );
 const REFUSED = test(
   MISTAKES,
-  "a refused proof of another program pauses its circuit, stops the next proof, and spends no attempt",
+  "a proof of the wrong program pauses the circuit and cancels the next proof, without using up an attempt",
 );
 
 export const sp1: readonly Mutation[] = [
@@ -21,7 +21,7 @@ export const sp1: readonly Mutation[] = [
     after: "return { program_vkey };",
     killer: test(
       MISTAKES,
-      "the job line has the circuit's key, and each form of expect as a hash or a prefix",
+      "the job includes the circuit's program key, and every form of expect as a hash or a prefix",
     ),
   },
   {

@@ -131,7 +131,7 @@ export const stateMachine: readonly Mutation[] = [
   },
   {
     id: "operation-too-late",
-    fault: "an operation takes effect after its sender's time was over",
+    fault: "an operation takes effect after its sender's timeout",
     file: "src/state-machine/apply/operations.ts",
     before: "if (not_after !== undefined && now > not_after)",
     after: "if (not_after !== undefined && now > not_after + 60_000)",
@@ -216,7 +216,7 @@ export const stateMachine: readonly Mutation[] = [
   },
   {
     id: "import-interrupted",
-    fault: "others write into a group while an export is taken in",
+    fault: "other clients can write to a cluster during an import",
     file: "src/state-machine/apply/import.ts",
     before: "!creates) return undefined;",
     after: '!creates || command.type === "append-event") return undefined;',

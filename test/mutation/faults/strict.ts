@@ -1,4 +1,4 @@
-/** Faults in the strict rule for results. Each lets half a result complete a task. */
+/** Faults in strict result checking. Each lets a partial result complete a task. */
 import { type Mutation, test } from "../mutation.ts";
 
 const STRICT = "test/worker-sim/commands/strict.test.ts";

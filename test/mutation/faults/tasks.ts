@@ -1,4 +1,4 @@
-/** Faults in what the state machine makes of tasks and their leases. */
+/** Faults in the state machine's handling of tasks and leases. */
 import { type Mutation, test } from "../mutation.ts";
 
 export const tasks: readonly Mutation[] = [
@@ -55,7 +55,7 @@ export const tasks: readonly Mutation[] = [
   },
   {
     id: "forgets-retried",
-    fault: "a task that was retried is forgotten by the time of its first end",
+    fault: "a retried task's retention is counted from when it first finished",
     file: "src/state-machine/apply/tasks.ts",
     before: "!hasEnded(task.status) || task.completed_at !== (first.ended_at ?? first.at))",
     after: "!hasEnded(task.status))",

@@ -1,4 +1,4 @@
-/** Faults in the rules that decide which token gets in. */
+/** Faults in token authentication. */
 import { type Mutation, test } from "../mutation.ts";
 
 const AUTH = "src/router/middleware/authentication.ts";
@@ -19,7 +19,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "variable-outranks-table",
-    fault: "a revoked token works while the variable has it",
+    fault: "a revoked token still works if it is listed in TROIKA_TOKENS",
     file: AUTH,
     before: 'stored.find(({ type }) => type === "refused") ?? stored[0] ?? inVariable(hashes, entries)',
     after:
@@ -31,7 +31,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "restricted-form-not-looked-up",
-    fault: "a limited token of the variable cannot be revoked",
+    fault: "a circuit-limited token from TROIKA_TOKENS can't be revoked",
     file: AUTH,
     before: "hashes.flatMap((hash) =>",
     after: "hashes.slice(0, 1).flatMap((hash) =>",
@@ -50,7 +50,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "stale-reads-for-ever",
-    fault: "a stored token reads for good at a host without a majority",
+    fault: "a stored token can read indefinitely on a host without a quorum",
     file: AUTH,
     before: "const WITHOUT_QUORUM_MS = 3_600_000;",
     after: "const WITHOUT_QUORUM_MS = 36_000_000;",
@@ -66,7 +66,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "unconfirmed-token-writes",
-    fault: "a revoked token of the variable writes after an outage",
+    fault: "a revoked token from TROIKA_TOKENS can write after an outage",
     file: AUTH,
     before: "(stale || this.#passed.is_confirmed)",
     after: "true",
@@ -82,7 +82,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "wait-not-checked-again",
-    fault: "a wait answers a revoked token",
+    fault: "a long poll returns data after its token has been revoked",
     file: AUTH,
     before: "has_waited ? this.beforeCall(stale) : undefined",
     after: "undefined",
@@ -142,7 +142,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "unknown-tokens-load-replicas",
-    fault: "each unknown token causes a question",
+    fault: "every unknown token triggers a request to the replicas",
     file: QUESTIONS,
     before: "if (isRecent(copy.question.beganAt, UNKNOWN_PERIOD_MS)) await",
     after: "if (false) await",
@@ -194,7 +194,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "answers-confirm-nothing",
-    fault: "a busy router asks for its tokens",
+    fault: "a busy router makes extra calls to refresh its token cache",
     file: COPY,
     before: "this.#ofQuorumRound = { ...(version ?? EMPTY), name, askedAt };",
     after: "",
@@ -202,7 +202,8 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "restart-forgets-token-change",
-    fault: "a host that boots alone accepts a moved token from its variable",
+    fault:
+      "a host that boots alone accepts a token from TROIKA_TOKENS that has since been moved to the cluster",
     file: "src/replica/engine.ts",
     before: "this.#options.store.keepCommitted(entry.index);",
     after: "void 0;",
@@ -232,7 +233,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "revoked-operator-has-heir",
-    fault: "a revoked operator creates a successor",
+    fault: "a revoked operator can create a new token",
     file: RULES,
     before: "return isOperator ? undefined : tokenEnded();",
     after: "return undefined;",
@@ -243,7 +244,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "revoked-operator-imports-heir",
-    fault: "a revoked operator imports a successor",
+    fault: "a revoked operator can import a new token",
     file: "src/replica/rpc-handlers.ts",
     before: 'item.type === "token" && credential && { credential }',
     after: "{}",
@@ -273,7 +274,7 @@ export const tokens: readonly Mutation[] = [
   },
   {
     id: "full-table-revives-variable",
-    fault: "a full table forgets the revocation of a token of the variable",
+    fault: "a full table forgets that a token from TROIKA_TOKENS was revoked",
     file: RULES,
     before: " || record.origin !== undefined",
     after: "",

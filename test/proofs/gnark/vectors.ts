@@ -20,7 +20,7 @@ export interface GnarkVector {
   readonly vk: Fields;
   readonly proof: Fields;
   readonly public: string;
-  /** By `WriteTo`, `WriteRawTo` and `MarshalSolidity`. */
+  /** The binary encodings from gnark's `WriteTo`, `WriteRawTo` and `MarshalSolidity`, in hex. */
   readonly files: {
     readonly vk?: string;
     readonly vk_raw?: string;

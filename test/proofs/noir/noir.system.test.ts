@@ -1,6 +1,7 @@
 /**
- * Noir from source to a verified proof, with the real compiler and bb. `NOIR_CRS` names a folder whose bn254_g1.dat has at least
- * 4,096 points. Every run of bb has that folder or a part of it, whose points were counted, so nothing is downloaded.
+ * Tests Noir from source to verified proof, with the real compiler and bb. `NOIR_CRS` must point to a
+ * directory whose bn254_g1.dat has at least 4,096 points. bb always runs with that CRS or part of it, after a
+ * check that it has enough points, so it never downloads anything.
  */
 import { execFile } from "node:child_process";
 import { globSync } from "node:fs";
@@ -126,14 +127,14 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     [{ balance: `${SECRET}000` }, /input\.balance must be of type u32/],
     [{ payments: paying(undefined, 1) }, /input\.payments\[0\]\.to is missing/],
     [{ return: 751 }, /return value differs/],
-  ])("the input %j fails with a reason that shows no value", async (change, reason) => {
+  ])("the input %j fails with an error that reveals no values", async (change, reason) => {
     const task = await ended("ledger", { input: { ...input, ...change } });
     expect(task).toMatchObject({ status: "failed", error: expect.stringMatching(reason) });
     expect(task.error).not.toMatch(new RegExp(`${SECRET}|\\[input\\]|737|750|0x`));
     expect(globSync("**/proof-*", { cwd: at("pool") })).toEqual([]);
   });
 
-  test("a short or foreign CRS and a program of another format are refused before bb needs points", async () => {
+  test("a short or wrong CRS and an incompatible program are rejected before bb needs any points", async () => {
     const points = await readFile(at("crs", CRS_FILE));
     await mkdir(at("wrong"));
     const add = async (crs: Uint8Array, noir: string) => {
@@ -154,7 +155,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     );
   });
 
-  test("a program with #[fold] is refused for that reason", async () => {
+  test("a program that uses #[fold] is rejected with a specific error", async () => {
     await compile(
       "folded",
       "#[fold]\nfn twice(x: Field) -> Field { x + x }\nfn main(x: Field) -> pub Field { twice(x) }",
@@ -193,7 +194,7 @@ describe.skipIf(NOIR_CRS === "")("Noir with the real bb", () => {
     expect(output).toContain("It passed the check command");
   });
 
-  test("over random ABIs and values, the statement has the public inputs that bb proves", async () => {
+  test("for random ABIs and values, the statement matches bb's public inputs", async () => {
     const parameter = fc.record({ type: types([8, 32]), isPublic: fc.boolean() });
     const programs = fc.sample(fc.array(parameter, { minLength: 6, maxLength: 6 }), 4);
     for (const [n, parameters] of programs.entries()) {

@@ -1,4 +1,4 @@
-/** Random types of Noir, with values in the spellings that people use. */
+/** Generates random Noir types, and values for them in the notations that people use. */
 import { FIELD_ORDER } from "../../../src/proofs/field.ts";
 import type { AbiType } from "../../../src/proofs/systems/noir/abi.ts";
 import fc from "../../support/properties.ts";
@@ -22,7 +22,7 @@ export function types(widths: readonly number[], depth = 2): fc.Arbitrary<AbiTyp
     scalar,
     fc.tuple(length, inner).map(([length, type]) => ({ kind: "array", length, type })),
     parts.map((fields) => ({ kind: "tuple", fields })),
-    // The names are not in alphabetical order, which Noir's maps have.
+    // The names are deliberately out of alphabetical order, because Noir's maps sort their keys.
     parts.map((all) => ({ kind: "struct", fields: all.map((type, i) => ({ name: "zam".charAt(i), type })) })),
   );
 }

@@ -1,4 +1,4 @@
-/** Sealed tasks of Noir, with the real bb and a key of the program `age`. */
+/** Tests sealed Noir tasks, with the real bb and a key from `age-keygen`. */
 import { cpSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { compile_program, createFileManager } from "@noir-lang/noir_wasm";

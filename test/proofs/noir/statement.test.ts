@@ -1,4 +1,5 @@
-// What a task of a Noir program states. Noir's own encoder is the oracle; `noir.system.test.ts` compares with bb.
+// Tests how a Noir task's public inputs are computed, using Noir's own encoder as the oracle.
+// `noir.system.test.ts` compares them with bb.
 import { abiEncode, type Abi as NoirAbi } from "@noir-lang/noirc_abi";
 import { expect, test } from "vitest";
 import { parseToml } from "../../../process/toml.ts";
@@ -31,7 +32,7 @@ function byTroika(type: AbiType, value: unknown): bigint[] | undefined {
   }
 }
 
-test("random values of random types have the words that Noir gives them", () => {
+test("random values of random types are encoded exactly as Noir encodes them", () => {
   const cases = types([8, 16, 32, 64, 128], 3).chain((type) => fc.tuple(fc.constant(type), values(type)));
   const property = fc.property(cases, ([type, value]) => {
     expect(valueWords(type, value, "p")).toEqual(byNoir(type, value));
@@ -39,7 +40,7 @@ test("random values of random types have the words that Noir gives them", () => 
   fc.assert(property, { numRuns: 200 });
 });
 
-test("odd spellings and values at the limits are taken or refused as by Noir", () => {
+test("unusual notations and boundary values are accepted or rejected as in Noir", () => {
   const texts =
     "1 -1 +1 -0 01 0x1 0X1 0xF -0x1 +0x1 1_0 _1 1_ 0x_1 0x 0b1 1e1 1.0 true 0xff 0x80 -0x80 -129 é ab";
   const odd = [
@@ -99,11 +100,11 @@ test.each([
   [{}, { retrun: [1, 2] }, "expect.retrun", "is not returned by the program"],
   [{}, [1, 2], "expect", "must be an object with the field return"],
   [{ return: [1, 2] }, { return: [1, 3] }, "expect.return", "differs from input.return"],
-])("%j with expect %j is refused by the name %s", (change, pinned, field, detail) => {
+])("%j with expect %j is rejected with an error for %s", (change, pinned, field, detail) => {
   expect(statement(change, pinned)).toEqual({ ok: false, field, detail });
 });
 
-test("TOML keeps every digit, in each encoding, and its errors show no value", () => {
+test("TOML parsing preserves large integers in every encoding, and its errors reveal no values", () => {
   const text = `a = 9007199254740993\r\nb = 0xffff_ffff_ffff_fff1 # note\r\n[[c]]\r\nd = [-3, true, 'é']\r\n`;
   const expected = { a: "9007199254740993", b: "18446744073709551601", c: [{ d: [-3, true, "é"] }] };
   for (const bytes of [

@@ -1,4 +1,5 @@
-// The Worker for Cloudflare has bb's WebAssembly only with the switch. A proof that reaches a router without it is not lost.
+// The Cloudflare Worker includes bb's WebAssembly only if it imports `troika/worker/noir`. A proof must not
+// be lost if it reaches a router without that import.
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +12,7 @@ import { recorded } from "./recorded.ts";
 
 const { definition, input, proof, public_inputs } = recorded("evm-all-abi-types");
 
-test("troika/testing verifies Noir, and a router without the switch says how to turn it on and rejects no proof", async () => {
+test("troika/testing verifies Noir, and a router without the verifier explains how to enable it instead of failing the task", async () => {
   expect(Object.keys((await bundleWorker()).wasm)).not.toContain("bb.wasm");
   const directory = await mkdtemp(join(tmpdir(), "troika-noir-"));
   onTestFinished(() => rm(directory, { recursive: true, force: true }));

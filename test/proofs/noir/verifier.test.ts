@@ -1,4 +1,5 @@
-// Recorded proofs against bb's WebAssembly. `npm run trial -- conformance` changes every word of them, which takes longer.
+// Verifies recorded proofs with bb's WebAssembly. The slower `npm run trial -- conformance` tampers with
+// every word of them.
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import manifest from "../../../package.json" with { type: "json" };
 import { bbWasm } from "../../../src/dashboard/build.ts";
@@ -20,7 +21,7 @@ afterAll(() => installBb(undefined));
 
 const evm = recorded("evm");
 
-/** The statement leaves all to the prover, so that only the proof decides. */
+/** Verifies a proof without pinning any public input, so that only the cryptographic check decides. */
 function verdict({ definition, proof, public_inputs }: typeof evm, change: object = {}) {
   const verify = registeredVerifier(circuitDefinition.parse(definition));
   return verify({ public_inputs: public_inputs.map(() => null) }, { proof, public_inputs, ...change });
@@ -33,7 +34,7 @@ function refusalOf(change: object): string | undefined {
   return check.ok ? undefined : check.reason;
 }
 
-test.each(RECORDED)("%s: the proof is valid, and is not with another word or public input", (name) => {
+test.each(RECORDED)("%s: the proof is valid, but not after a word or public input is changed", (name) => {
   const made = recorded(name);
   const { public_inputs } = made;
   const { proof } = made.proof;
@@ -68,11 +69,11 @@ test.each([
   ["letters", { proof: { proof: hex.replace(/.$/, "g") } }, /not hexadecimal/],
   ["another field", { proof: { proof: hex, more: 1 } }, /must be \{"proof"/],
   ["no object", { proof: hex }, /must be \{"proof"/],
-])("a proof with %s is refused with the reason", (_, change, reason) => {
+])("a proof with %s is rejected with a specific reason", (_, change, reason) => {
   expect(verdict(evm, change)).toEqual({ valid: false, reason: expect.stringMatching(reason) });
 });
 
-test("a valid proof of other public inputs than the task's is refused", () => {
+test("a valid proof is rejected if its public inputs don't match the task", () => {
   const verify = registeredVerifier(circuitDefinition.parse(evm.definition));
   expect(verify({ public_inputs: [first, "41"] }, evm)).toMatchObject({
     reason: expect.stringContaining("(return)"),
@@ -80,7 +81,7 @@ test("a valid proof of other public inputs than the task's is refused", () => {
   expect(verify({ public_inputs: [first] }, { ...evm, public_inputs: [first] }).valid).toBe(false);
 });
 
-test("after more malformed proofs than an instance survives, a valid one passes in the same instance", () => {
+test("many malformed proofs don't exhaust the WebAssembly instance, which still accepts a valid one", () => {
   const recursive = recorded("noir-recursive");
   expect(verdict(evm).valid).toBe(true);
   const { WebAssembly: wasm } = globalThis as unknown as { WebAssembly: { Instance(): void } };
@@ -115,11 +116,11 @@ test.each([
   ["too many public inputs", returning(fields(2 ** 32)), /the limit is 4096/],
   ["a data bus", returning(fields(1), "databus"), /return_data/],
   ["a type of any depth", returning(deep), /nested too deeply/],
-])("a definition with %s is refused with the reason", (_, change, reason) => {
+])("a definition with %s is rejected with a specific reason", (_, change, reason) => {
   expect(refusalOf(change)).toMatch(reason);
 });
 
-test("a definition means the same when it is stored and read again, and another ABI is another circuit", () => {
+test("a definition survives a JSON round trip, and a different ABI defines a different circuit", () => {
   const stored = circuitDefinition.parse({ ...evm.definition, signals: [{ name: "forged" }], rows: 1 });
   expect(stored).toMatchObject({ signals: [{ name: "n", from: "input" }, { name: "return" }], rows: 32 });
   expect(circuitDefinition.parse(JSON.parse(JSON.stringify(stored)))).toEqual(stored);
@@ -127,7 +128,7 @@ test("a definition means the same when it is stored and read again, and another 
   expect(immutablePart(other)).not.toBe(immutablePart(stored));
 });
 
-test("without the packages, the message installs the versions that are tested", () => {
+test("if the Noir packages are missing, the error suggests installing the tested versions", () => {
   const { "@aztec/bb.js": bb, "@noir-lang/noir_js": noir } = manifest.devDependencies;
   expect([BB_VERSION, NOIR_VERSION]).toEqual([bb, noir]);
   expect(() => requireNoirPackages("/elsewhere/troika.js")).toThrow(

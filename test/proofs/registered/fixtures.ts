@@ -1,4 +1,5 @@
-// Proofs under throw-away keys. `npm run trial -- conformance` runs those of real provers, under the real keys.
+// Generates proofs with throwaway keys. `npm run trial -- conformance` checks proofs from real provers
+// against the real keys.
 
 import { bn254 } from "@noble/curves/bn254.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -31,7 +32,7 @@ export interface SnarkjsFixture {
   readonly proof: SnarkjsProof;
 }
 
-/** The entry of a Worker that accepts these proofs of SP1 and RISC Zero. */
+/** The entry point of a Worker that accepts these fake SP1 and RISC Zero proofs. */
 export const ZKVM_WORKER = new URL("../../support/zkvm-worker.ts", import.meta.url);
 
 const PROGRAM = `0x00${"5a".repeat(31)}`;
@@ -87,14 +88,14 @@ export function snarkjsFixture(name: "one-signal" | "sudoku" | "forgeable-key"):
   const { key, prove } = trapdoor(public_inputs.length);
   const proof = prove(public_inputs);
   if (name !== "forgeable-key") return { verifying_key: { ...key }, public_inputs, proof };
-  // Made of the key alone, without its secrets.
+  // Forge a proof from the verifying key alone, without its secrets.
   const one = g2Text(bn254.G2.Point.BASE);
   const statement = key.IC.map((point) => g1Of(point)).reduce((sum, point) => sum.add(point.multiply(33n)));
   const forged = { ...proof, pi_a: key.vk_alpha_1, pi_b: key.vk_beta_2, pi_c: g1Text(statement.negate()) };
   return { verifying_key: { ...key, vk_gamma_2: one, vk_delta_2: one }, public_inputs, proof: forged };
 }
 
-/** Changes of the proof of SP1 6.1, and a part of the reason with which each is refused. */
+/** Returns tampered SP1 6.1 proofs, each with part of its expected rejection message. */
 export function refusedSp1Proofs(): readonly { readonly proof: string; readonly reason: string }[] {
   const { proof } = sp1Fixture("6.1");
   const start = (word: number): number => 10 + 64 * word;
@@ -111,12 +112,12 @@ export function refusedSp1Proofs(): readonly { readonly proof: string; readonly 
   ];
 }
 
-/** As a request would bring it: through JSON and the schema. */
+/** Parses a definition as the API would, with a JSON round trip and schema validation. */
 export function define(definition: unknown): CircuitDefinition {
   return circuitDefinition.parse(JSON.parse(JSON.stringify(definition)));
 }
 
-/** "0x…" with one bit of one byte flipped; a negative place counts from the end. */
+/** Flips one bit in the given byte of a 0x-prefixed hex string. A negative index counts from the end. */
 export function flipped(hex: string, byte: number): string {
   const at = byte < 0 ? hex.length + 2 * byte : 2 + 2 * byte;
   const changed = Number.parseInt(hex.slice(at, at + 2), 16) ^ 1;

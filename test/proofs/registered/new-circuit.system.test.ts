@@ -1,5 +1,5 @@
-// A circuit from its source to a verified proof, with snarkjs as its author would use it. The key is refused for as long
-// as a phase of its setup is missing.
+// Takes a circuit from source to verified proof, using snarkjs as its author would. The key must be rejected
+// until both setup phases have a contribution.
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -30,9 +30,9 @@ template Product() {
 component main {public [root, context]} = Product();
 `;
 const SIGNALS = [{ name: "product" }, { name: "root", from: "input" }, { name: "context", from: "context" }];
-/** 2^3 constraints. */
+/** The setup supports up to 2^3 constraints. */
 const POWER = 3;
-/** On a busy machine. */
+/** Long enough for a heavily loaded machine. */
 const TIMEOUT_MS = 240_000;
 
 let folder = "";
@@ -63,7 +63,7 @@ async function definitionOf(zkey: string) {
 }
 
 test(
-  "a proof counts for its task once both phases of the setup have a contribution",
+  "a key is accepted once both setup phases have a contribution, and its proof is valid only for its own task",
   async () => {
     expect(checkDefinition(await keyFrom("blank.ptau", "blank.zkey"))).toEqual({
       ok: false,

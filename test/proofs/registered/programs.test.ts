@@ -1,4 +1,5 @@
-// Proofs of SP1 and RISC Zero: those of every version are accepted, and one changed byte anywhere is refused.
+// Tests that SP1 and RISC Zero proofs of every version are accepted, and that changing any field gets them
+// rejected.
 
 import { blake3 } from "@noble/hashes/blake3.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -17,7 +18,7 @@ unsafeReplaceWrapKeys((signals) => trapdoor(signals).key);
 
 const UNPINNED: RegisteredStatement = { public_inputs: [] };
 const NO_PAIRING = "the pairing equation does not hold";
-/** The words of a proof, in their order: a changed one is no point. */
+/** The point that each 32-byte word of a proof belongs to. Changing a word moves that point off the curve. */
 const WORDS = ["pi_a", "pi_a", "pi_b", "pi_b", "pi_b", "pi_b", "pi_c", "pi_c"];
 
 function reasonOf(verdict: Verdict): string {
@@ -43,7 +44,7 @@ describe.each(sp1Versions.map(({ version }) => version))("SP1 %s", (version) => 
     expect(verify(UNPINNED, { proof: { proof, public_values }, public_inputs })).toEqual(output);
   });
 
-  test("one changed bit in any field is refused", () => {
+  test("a proof with a flipped bit in any field is rejected", () => {
     const head = version.startsWith("6") ? 4 + 3 * 32 : 4;
     expect(reason({ proof: flipped(proof, 0) })).toMatch(/^unknown selector 0x[0-9a-f]{8}: /);
     WORDS.forEach((point, i) => {
@@ -61,7 +62,7 @@ describe.each(sp1Versions.map(({ version }) => version))("SP1 %s", (version) => 
     );
   });
 
-  test("a proof of another length is refused", () => {
+  test("a proof of the wrong length is rejected", () => {
     const bytes = proof.length / 2 - 1;
     const message = `an SP1 ${version} proof must be ${bytes} bytes, but this one is`;
     expect(reason({ proof: proof.slice(0, -2) })).toBe(`${message} ${bytes - 1}`);
@@ -77,18 +78,18 @@ describe("SP1 6", () => {
     ["exit code", 4 + 31, "the program failed with exit code 1"],
     ["vk root", 4 + 32 + 31, "the vk root does not match SP1 6.1"],
     ["nonce", 4 + 64 + 31, NO_PAIRING],
-  ])("another %s is refused", (_, byte, expected) => {
+  ])("a changed %s is rejected", (_, byte, expected) => {
     const verdict = verify(UNPINNED, { proof: { proof: flipped(proof, byte), public_values } });
     expect(reasonOf(verdict)).toBe(expected);
   });
 
-  test("every prepared forgery is refused with its own reason", () => {
+  test("every forged proof is rejected for the expected reason", () => {
     for (const { proof, reason } of refusedSp1Proofs()) {
       expect(reasonOf(verify(UNPINNED, { proof: { proof, public_values } }))).toContain(reason);
     }
   });
 
-  test("a program may hash its values with BLAKE3, and `expect` still names their SHA-256", () => {
+  test("a program may hash its values with BLAKE3, while `expect` still uses SHA-256", () => {
     const { proof, public_inputs } = sp1Fixture("6.1", blake3);
     const expected = statement(define({ system: "sp1", program_vkey }), { equals: public_values });
     expect(verify(expected, { proof: { proof, public_values } })).toMatchObject({
@@ -114,7 +115,7 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
     expect(verify(UNPINNED, { proof: { seal, journal } })).toEqual(output);
   });
 
-  test("one changed bit in any field is refused", () => {
+  test("a receipt with a flipped bit in any field is rejected", () => {
     expect(reason({ seal: flipped(seal, 3) })).toMatch(/^unknown selector 0x[0-9a-f]{8}: /);
     WORDS.forEach((point, i) => {
       expect(reason({ seal: flipped(seal, 4 + 32 * i + 31) })).toBe(`${point} is not on the curve`);
@@ -126,7 +127,7 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
     expect(reasonOf(other(UNPINNED, { proof: { seal, journal } }))).toBe(NO_PAIRING);
   });
 
-  test("a receipt under the selector of another version is refused", () => {
+  test("a receipt with another version's selector is rejected", () => {
     for (const { version: other, selector } of risc0Versions.filter((entry) => entry.version !== version)) {
       const relabelled = { seal: `0x${selector}${seal.slice(10)}`, journal };
       const both = registeredVerifier(define({ system: "risc0", image_id, versions: [version, other] }));
@@ -135,13 +136,13 @@ describe.each(risc0Versions.map(({ version }) => version))("RISC Zero %s", (vers
     }
   });
 
-  test("the fake receipt of development mode is refused", () => {
+  test("a fake receipt from dev mode is rejected", () => {
     expect(reason({ seal: `0xffffffff${seal.slice(10)}` })).toContain("RISC0_DEV_MODE");
     expect(reason({ seal: "0xffffffff" })).toContain("RISC0_DEV_MODE");
   });
 });
 
-test("each selector of RISC Zero follows from the verifying key and the control root", () => {
+test("each RISC Zero selector can be derived from the verifying key and the control root", () => {
   const words = (...numbers: readonly (string | undefined)[]) =>
     sha256(
       hexToBytes(
@@ -176,7 +177,7 @@ test("each selector of RISC Zero follows from the verifying key and the control 
 });
 
 describe("versions", () => {
-  test("those with a known defect count only where the definition names them, and then with a warning", () => {
+  test("versions with a known defect must be listed explicitly, and cause a warning", () => {
     const { program_vkey, public_values, proof } = sp1Fixture("6.0");
     const byDefault = registeredVerifier(define({ system: "sp1", program_vkey }));
     expect(reasonOf(byDefault(UNPINNED, { proof: { proof, public_values } }))).toBe(
@@ -191,7 +192,7 @@ describe("versions", () => {
     });
   });
 
-  test("an unknown version and a key that no program has are refused", () => {
+  test("an unknown version or an out-of-range program key is rejected", () => {
     const { program_vkey } = sp1Fixture("6.1");
     expect(checkDefinition(define({ system: "sp1", program_vkey, versions: ["7.0"] }))).toEqual({
       ok: false,
@@ -240,7 +241,7 @@ describe("expected public values", () => {
     ["0x"],
     [null],
     [[]],
-  ])("%j is no expectation", (expected) => {
+  ])("rejects %j as a value of `expect`", (expected) => {
     expect(statementOf(definition, { input: {}, context: "0", expect: expected })).toMatchObject({
       ok: false,
       field: expect.stringMatching(/^expect(?:\.sha256|\.prefix)?$/),

@@ -24,7 +24,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** A task of a new circuit, leased to the token `gpu`. */
+/** Registers a circuit, submits a task, and leases it with the token `gpu`. */
 async function leased(circuit: string, request: object = {}) {
   await as("root").circuits.put(circuit, definition);
   await as("ann").tasks.submit(circuit, { input: {}, ...request });
@@ -36,7 +36,7 @@ async function leased(circuit: string, request: object = {}) {
   };
 }
 
-test("a router without the switch has no verifier, and says how to turn it on", async () => {
+test("a router built without the SP1 verifier explains how to enable it", async () => {
   expect(Object.keys((await bundleWorker()).wasm)).not.toContain("sp1.wasm");
   const off = await startCluster({ variables: { REPLICAS: "1" } });
   onTestFinished(off.stop);
@@ -47,14 +47,14 @@ test("a router without the switch has no verifier, and says how to turn it on", 
   });
 });
 
-test("its tasks go only to workers that announce the system", async () => {
+test("tasks go only to workers with the sp1-compressed capability", async () => {
   await as("root").circuits.put("able", definition);
   await as("ann").tasks.submit("able", { input: {} });
   expect(await leaseOf(as("gpu"), "able", ["files"])).toBeUndefined();
   expect(await leaseOf(as("gpu"), "able", CAPABILITIES)).toBeDefined();
 });
 
-test("it takes no sealed task, no key of another form, and no proof without a task", async () => {
+test("rejects sealed tasks, malformed program keys, and verification outside a task", async () => {
   const { circuits, tasks } = as("root");
   await expect(circuits.put("a", { ...definition, sealed_only: true })).rejects.toThrow("not zero-knowledge");
   for (const program_vkey of [`0x01${"00".repeat(31)}`, `0x${"00".repeat(28)}7f000001`])
@@ -82,7 +82,7 @@ test.each([
   expect((await task()).error).toContain(reason);
 });
 
-test("a file of another token is not read, and spends no attempt", async () => {
+test("another token's file is rejected as a proof without using up an attempt", async () => {
   const { complete, task } = await leased("foreign");
   await expect(complete(await as("bob").files.upload(bytesOf("bob", 9)))).rejects.toMatchObject({
     code: "file-not-found",
@@ -90,7 +90,7 @@ test("a file of another token is not read, and spends no attempt", async () => {
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
 });
 
-test("a verified file belongs to the task's owner, is served as it came, and is a child's input", async () => {
+test("a verified file belongs to the task's owner, is served unchanged, and is available to dependent tasks", async () => {
   const { task_id, complete, task } = await leased("lines", { expect: { prefix: TEXT_HASH } });
   const file = await as("gpu").files.upload(recorded("valid"));
   await complete(file);
@@ -111,7 +111,7 @@ test("a verified file belongs to the task's owner, is served as it came, and is 
   expect(await hashOfStored(as("cpu"), file.file_id)).toBe(file.sha256);
 });
 
-test("a proof of another input than the task expects is refused", async () => {
+test("a proof that doesn't match the task's expect is rejected", async () => {
   const { complete } = await leased("other", { expect: { prefix: "0x00" } });
   await expect(complete(await as("gpu").files.upload(recorded("valid")))).rejects.toThrow(
     /does not (match|start with) the task's/,
@@ -126,7 +126,7 @@ async function inStore(bytes: Uint8Array) {
   return { file, bucket, key };
 }
 
-test("a store that has lost the file spends no attempt, and completes nothing", async () => {
+test("a proof file that the store has lost neither completes the task nor uses up an attempt", async () => {
   const { complete, task } = await leased("lost");
   const { file, bucket, key } = await inStore(bytesOf("lost", 100));
   await bucket.delete([key]);
@@ -134,7 +134,7 @@ test("a store that has lost the file spends no attempt, and completes nothing", 
   expect(await task()).toMatchObject({ status: "assigned", attempts_spent: 0 });
 });
 
-test("a file that the store has changed spends no attempt, and its next upload is judged by its own bytes", async () => {
+test("a file corrupted in the store doesn't use up an attempt, and its re-upload is verified from scratch", async () => {
   const { complete, task } = await leased("changed");
   const bytes = bytesOf("changed", recorded("valid").length);
   const { file, bucket, key } = await inStore(bytes);
@@ -145,7 +145,7 @@ test("a file that the store has changed spends no attempt, and its next upload i
   await expect(complete(await as("gpu").files.upload(bytes))).rejects.toThrow("header is not recognized");
 });
 
-test("completions beyond the router's room get a retryable answer, and spend no attempt", async () => {
+test("completions beyond the router's capacity get a retryable error, and don't use up an attempt", async () => {
   const tasks = [];
   for (let i = 0; i < 8; i++) tasks.push(await leased(`many-${i}`));
   const file = await as("gpu").files.upload(recorded("valid"));
@@ -160,7 +160,7 @@ test("completions beyond the router's room get a retryable answer, and spend no 
   }
 });
 
-test("the command line does not call a task verified that has no proof", async () => {
+test("the CLI doesn't show a task without a proof as verified", async () => {
   const { task_id } = await leased("unproved");
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("TROIKA_TOKEN", "ann");
   onTestFinished(() => void vi.unstubAllEnvs());

@@ -18,7 +18,7 @@ const OWN_KEY = definition.program_vkey;
 const STALE_KEY = `0x00${"11".repeat(31)}`;
 const PATIENT = { timeout: 60_000 };
 
-/** It logs each job line with its process id, and answers as `troika-sp1` does. */
+/** A stub prover that logs each job with its process ID, and responds like `troika-sp1`. */
 const PROVER = `
 import { appendFileSync, copyFileSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -69,7 +69,7 @@ function entryFor(circuit: string, proof: Uint8Array = recorded("valid")) {
   };
 }
 
-/** Returns the function that ends the pool. */
+/** Starts a pool, and returns a function that stops it. */
 async function startPool(circuit: string, PROVERS_FILE: string): Promise<() => Promise<void>> {
   const env = {
     TROIKA_URL: cluster.url,
@@ -104,7 +104,7 @@ async function paused(circuit: string): Promise<readonly string[]> {
   }, PATIENT);
 }
 
-test("the job line has the circuit's key, and each form of expect as a hash or a prefix", async () => {
+test("the job includes the circuit's program key, and every form of expect as a hash or a prefix", async () => {
   await client.circuits.put("told", definition);
   const { file, jobs } = entryFor("told");
   await startPool("told", file);
@@ -122,7 +122,7 @@ test("the job line has the circuit's key, and each form of expect as a hash or a
   }
 });
 
-test("a program with another key pauses its circuit and keeps running, the tasks wait, and a restart ends the pause", async () => {
+test("a program key mismatch pauses the circuit until the pool restarts, without killing the prover or failing tasks", async () => {
   await client.circuits.put("stale", { ...definition, program_vkey: STALE_KEY });
   await submitFour("stale");
   const { file, jobs } = entryFor("stale");
@@ -139,7 +139,7 @@ test("a program with another key pauses its circuit and keeps running, the tasks
   await vi.waitFor(() => expect(jobs().length).toBeGreaterThan(asked), PATIENT);
 });
 
-test("a refused proof of another program pauses its circuit, stops the next proof, and spends no attempt", async () => {
+test("a proof of the wrong program pauses the circuit and cancels the next proof, without using up an attempt", async () => {
   await client.circuits.put("refused", { ...definition, program_vkey: STALE_KEY });
   await submitFour("refused");
   let begun = 0;
@@ -147,7 +147,7 @@ test("a refused proof of another program pauses its circuit, stops the next proo
   const running = runPool({
     url: cluster.url,
     circuits: {
-      // Only the first proof ends by itself, as if the others took hours.
+      // Only the first proof finishes. The others run until they are aborted, as if they took hours.
       refused: ({ output = "", signal }) =>
         begun++ === 0
           ? writeFile(output, recorded("valid"))
@@ -168,7 +168,7 @@ test("a refused proof of another program pauses its circuit, stops the next proo
   expect(begun).toBeLessThanOrEqual(2);
 });
 
-test("pool --try judges a compressed proof as the cluster does", async () => {
+test("pool --try verifies a compressed proof as the cluster does", async () => {
   await client.circuits.put("tried", definition);
   function tried(proof: Uint8Array, input = {}) {
     const flags = ["--provers-file", entryFor("tried", proof).file, "--artifacts-dir", join(folder, "try")];
@@ -196,7 +196,7 @@ test.each([
   ["a text file", "version https://git-lfs.github.com/spec/v1\n"],
   ["an empty file", ""],
   ["a program for x86", elfFor(62)],
-])("circuits add refuses %s as the ELF, and takes no name", async (_, content) => {
+])("circuits add rejects %s as the ELF, and registers nothing", async (_, content) => {
   const add = ["circuits", "add", "no-elf", `@${written("lines.json", JSON.stringify(definition))}`];
   for (const flags of [[], ["--dry-run"]])
     await expect(cli(...add, "--artifact", `elf=${written("lines.elf", content)}`, ...flags)).rejects.toThrow(
@@ -205,7 +205,7 @@ test.each([
   await expect(client.circuits.get("no-elf")).rejects.toMatchObject({ code: "circuit-unknown" });
 });
 
-test("circuits add names the program's key, and its hint makes a task with the file that the guest reads", async () => {
+test("circuits add prints the program key, and a working submit command with the guest's input file", async () => {
   const file = written("lines.json", JSON.stringify(definition));
   const elf = `elf=${written("lines.elf", elfFor(243))}`;
   const { output } = await cli("circuits", "add", "hinted", `@${file}`, "--artifact", elf);
@@ -218,7 +218,7 @@ test("circuits add names the program's key, and its hint makes a task with the f
   expect(await client.tasks.get(jobs()[0]?.task_id ?? "")).toMatchObject({ files: { data: { bytes: 4 } } });
 });
 
-test("the hint of circuits add gives an aggregating guest a parent", async () => {
+test("circuits add suggests --after for an aggregating guest", async () => {
   const [file, elf] = [written("lines.json", JSON.stringify(definition)), written("lines.elf", elfFor(243))];
   const artifacts = ["--artifact", `elf=${elf}`, "--artifact", `parent_elf=${elf}`];
   const { output } = await cli("circuits", "add", "total", `@${file}`, ...artifacts);

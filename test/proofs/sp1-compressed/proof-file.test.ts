@@ -1,4 +1,4 @@
-/** The parser alone, on files that have the form of a proof and prove nothing. */
+/** Tests the parser in isolation, with files that are well formed but aren't valid proofs. */
 import { expect, test } from "vitest";
 import { readProofFile } from "../../../src/proofs/systems/sp1-compressed/proof-file.ts";
 
@@ -9,7 +9,7 @@ const NONE = list([]);
 const TENSOR = [NONE, list([size(0), size(0)])];
 const SUMCHECK = [NONE, elements(4), NONE, elements(4)];
 
-/** A file whose rounds have tables of one row and so many columns. */
+/** Builds a proof file. Each round lists the column counts of its single-row tables. */
 function fileWith(rounds: readonly (readonly number[])[]): Buffer {
   const tables = rounds.map((round) => list(round.map((columns) => Buffer.concat([size(1), size(columns)]))));
   const key = elements(26);
@@ -21,7 +21,7 @@ function fileWith(rounds: readonly (readonly number[])[]): Buffer {
   return Buffer.concat([...proof, NONE, size(6), Buffer.from("v6.1.0"), Buffer.of(0)]);
 }
 
-test("tables as wide as those of SP1's recursion are read", () => {
+test("accepts tables as wide as those in SP1's recursion", () => {
   const round = [16, 313, 5, 0, 1];
   expect(readProofFile(fileWith([round, round])).exit_code).toBe(0);
 });
@@ -30,6 +30,6 @@ test.each([
   ["one table", [[2_000_000]]],
   ["many tables", [Array(2_000).fill(1_000)]],
   ["many rounds", Array(2_000).fill([1_000])],
-])("columns that would fill the verifier's memory do not reach it: %s", (_, rounds) => {
+])("rejects column counts that would exhaust the verifier's memory: %s", (_, rounds) => {
   expect(() => readProofFile(fileWith(rounds))).toThrow("too many columns");
 });

@@ -1,7 +1,9 @@
 /**
- * `npm run trial -- sp1 [PROVER LINES_ELF TOTAL_ELF]`: the real SP1 under a pool. It first makes the mistakes that must cost no proof. Then
- * it proves a pipeline of two parents and their aggregate, which the cluster and SP1's own verifier check. Proofs and logs are kept.
- * Without arguments it builds the programs of examples/sp1, which needs `protoc` and SP1's `cargo prove`.
+ * `npm run trial -- sp1 [PROVER LINES_ELF TOTAL_ELF]` runs the real SP1 prover in a pool. It first checks
+ * that common mistakes fail before any proving starts. Then it proves a pipeline of two parents and their
+ * aggregate, which both the cluster and SP1's own verifier check. Proofs and logs are kept.
+ *
+ * Without arguments, it builds the programs in examples/sp1, which requires `protoc` and SP1's `cargo prove`.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -17,13 +19,13 @@ import { proverUsage } from "./prover-usage.ts";
 import { definition, TEXT } from "./recorded.ts";
 
 const EXAMPLE = join(import.meta.dirname, "../../../examples/sp1");
-/** No limit may end a proof that only waits for the processor. */
+/** Used for every timeout, and long enough that a proof won't be aborted just because the CPU is busy. */
 const PATIENCE_MS = 4 * 3_600_000;
 const POLL_MS = 2_000;
 const REPORT_EVERY_MS = 60_000;
 const TEXTS = [TEXT, "four\nfive\n"];
 const LINES = 5n;
-/** The settings that docs/reference/benchmarks.md gives for little memory. */
+/** The low-memory settings from docs/reference/benchmarks.md. */
 const LOW_MEMORY = {
   SP1_WORKER_NUM_CORE_WORKERS: "1",
   SP1_WORKER_NUM_RECURSION_PROVER_WORKERS: "1",
@@ -82,7 +84,10 @@ function report(): void {
   say(`the provers so far: ${JSON.stringify(proverUsage(folder))}`);
 }
 
-/** Waits until the task is completed, or an attempt has failed. Another attempt would take as long, and fail alike. */
+/**
+ * Waits until the task completes or one attempt fails. A retry would take just as long and fail in the same
+ * way.
+ */
 async function outcomeOf({ task_id }: { readonly task_id: string }) {
   for (;;) {
     const task = await client.tasks.get(task_id);
@@ -143,7 +148,7 @@ async function provePipeline(verify: (proof: string) => Promise<string>): Promis
   const hash = sha256(Buffer.concat(TEXTS.map(sha256)));
   const child = await client.tasks.submit("total", { input: {}, after, expect: { prefix: hex(hash) } });
   for (const [name, task_id] of Object.entries(after)) await proved(name, { task_id });
-  // This ends the parents' prover, whose memory the next one needs.
+  // Retiring the circuit stops the parents' prover, which frees memory for the aggregator.
   await client.circuits.retire("lines");
   const { path, public_values } = await proved("total", child);
   const count = Buffer.alloc(8);

@@ -1,8 +1,10 @@
-/** The processor time and peak memory of running `troika-sp1 serve` processes, from Linux's /proc. */
+/** Reads the CPU time and peak memory of running `troika-sp1 serve` processes from Linux's /proc. */
 import { readdirSync, readFileSync } from "node:fs";
 
 const TICKS_PER_MINUTE = 6_000;
-/** `utime`, `stime`, `cutime` and `cstime`, among the fields after the name. */
+/**
+ * The positions of `utime`, `stime`, `cutime` and `cstime` in /proc/PID/stat, counted after the process name.
+ */
 const TIME_FIELDS = { from: 11, to: 15 };
 
 export interface Usage {
@@ -14,12 +16,12 @@ function read(pid: string, file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
   } catch {
-    // The process has ended.
+    // The process has exited.
     return "";
   }
 }
 
-/** Returns the usage since their start of the provers whose arguments name a file in `folder`. */
+/** Returns the cumulative resource usage of the provers whose ELF is in `folder`. */
 export function proverUsage(folder: string): Record<"lines" | "total", Usage | undefined> {
   const usage: ReturnType<typeof proverUsage> = { lines: undefined, total: undefined };
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
@@ -33,7 +35,7 @@ export function proverUsage(folder: string): Record<"lines" | "total", Usage | u
       peak_gb: Number(((peak_kib * 1_024) / 1e9).toFixed(1)),
     };
     const circuit = flag === "--aggregate" ? "total" : "lines";
-    // A prover of another circuit can have the same ELF, but proves nothing.
+    // Another circuit's idle prover can have the same ELF, so pick the process with the highest peak.
     if (found.peak_gb >= (usage[circuit]?.peak_gb ?? 0)) usage[circuit] = found;
   }
   return usage;

@@ -1,4 +1,4 @@
-/** The checks around SP1's verifier, with real proofs. */
+/** Tests the checks that we add around SP1's verifier, using real proofs. */
 import { createHash } from "node:crypto";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { sp1Wasm } from "../../../src/dashboard/build.ts";
@@ -13,7 +13,7 @@ beforeAll(async () => installSp1Verifier(compiled(await sp1Wasm())));
 afterAll(() => installSp1Verifier(undefined));
 
 const valid = recorded("valid");
-/** Positions in the file. */
+/** Byte offsets of fields in the proof file. */
 const STATED = 116;
 const FIRST_TENSOR = STATED + 4 * 187 + 32;
 const PROOF_END = readProofFile(valid).proof.length;
@@ -30,7 +30,7 @@ function verdict(
 
 const refused = (words: string) => ({ valid: false, reason: expect.stringContaining(words) });
 
-/** A copy in which the 32 bits at this position are changed. */
+/** Returns a copy of the file with `change` applied to the 32-bit word at offset `at`. */
 function changed(at: number, change: (word: number) => number, file = valid): Buffer {
   const copy = Buffer.from(file);
   copy.writeUInt32LE(change(copy.readUInt32LE(at)) >>> 0, at);
@@ -50,14 +50,14 @@ test("a real proof is accepted with its public values, unless the task expects o
   });
 });
 
-test("a proof is refused for another program, also if its file claims that program", () => {
+test("a proof is rejected for a different program, even if the file is edited to claim that program", () => {
   const program_vkey = `0x${(BigInt(definition.program_vkey) ^ 1n).toString(16).padStart(64, "0")}`;
   expect(verdict(valid, { program_vkey })).toEqual(refused("another program"));
   const claiming = changed(STATED + 4 * 143, (word) => word ^ 1);
   expect(verdict(claiming, { program_vkey })).toEqual(refused("verifier rejected"));
 });
 
-test("other public values are refused, also if the file states their hash", () => {
+test("changed public values are rejected, even if their hash in the file is updated too", () => {
   const other = changed(PROOF_END + 8 + 32, (lines) => lines + 1);
   expect(verdict(other)).toEqual(refused("differ from those that the program committed"));
   const hash = createHash("sha256").update(readProofFile(other).public_values).digest();
@@ -73,7 +73,7 @@ test("the proof of a panic is refused, although SP1's verifier accepts it", () =
   expect(verdict(changed(STATED + 4 * 170, () => 0, panic))).toMatchObject({ valid: false });
 });
 
-test("an incomplete proof is refused, also if its file calls it complete", () => {
+test("an incomplete proof is rejected, even if the file marks it as complete", () => {
   const incomplete = recorded("incomplete");
   expect(verdict(incomplete)).toEqual(refused("incomplete"));
   const { proof, program } = readProofFile(incomplete);
@@ -83,10 +83,10 @@ test("an incomplete proof is refused, also if its file calls it complete", () =>
   );
 });
 
-test("a changed bit is refused in every part of the file", () => {
+test("a flipped bit is detected in every part of the file", () => {
   const spread = (from: number, to: number, count: number) =>
     Array.from({ length: count }, (_, i) => from + Math.floor((i * (to - from)) / count));
-  // Most of the file is openings of Merkle trees, so its beginning and its end get more changes.
+  // The bulk of the file is Merkle openings, so we sample its start and end more densely.
   const places = [
     ...spread(0, 40_000, 12),
     ...spread(40_000, PROOF_END - 10_000, 6),
@@ -99,7 +99,7 @@ test("a changed bit is refused in every part of the file", () => {
   expect(accepted).toEqual([]);
 });
 
-test("a file that is cut or has more bytes is refused", () => {
+test("a file that is truncated or has trailing bytes is rejected", () => {
   for (const length of [0, 3, STATED, 600_000, PROOF_END, valid.length - 1])
     expect(verdict(valid.subarray(0, length))).toEqual(refused("is truncated"));
   expect(verdict(Buffer.concat([valid, Buffer.of(0)]))).toEqual(refused("1 trailing byte"));
@@ -119,7 +119,7 @@ test.each([
   expect(verdict(file)).toEqual(refused(reason));
 });
 
-test("a tensor with fewer items than its dimensions say does not reach the verifier", () => {
+test("a tensor with fewer items than its dimensions require is rejected before verification", () => {
   const fewer = changed(FIRST_TENSOR, (length) => length - 1);
   const file = Buffer.concat([fewer.subarray(0, FIRST_TENSOR + 8), fewer.subarray(FIRST_TENSOR + 8 + 16)]);
   expect(verdict(file)).toEqual(refused("does not match its dimensions"));
