@@ -31,7 +31,10 @@ const LAST_LINES = 5;
 const PYTHON_TRACEBACK = /(?: {2}\+ Exception Group |(?<!\| ))Traceback \(most recent call last\):$/;
 const PYTHON_CHAIN = /^(?:During handling of the above exception|The above exception was the direct cause)/;
 const RUST_PANIC = /^thread '.* panicked at /;
-/** If more unindented lines than this follow a traceback or a panic, the program has survived it, so it does not explain a later failure. */
+/**
+ * If more than this many unindented lines follow a traceback or panic, the program must have recovered from
+ * it, so it doesn't explain a later failure.
+ */
 const REPORT_LINES_MAX = 20;
 
 /** A Python traceback or a Rust panic. It may come from a wrapper that only reports the failure of the real prover, its child process. */

@@ -8,7 +8,10 @@ import { pagesOf } from "../../src/client/pages.ts";
 import type { ProofJob } from "../contract/proof-job.ts";
 
 export const UNCONFIRMED = "input-unconfirmed";
-/** The capability of a worker that has no prover or witness command, and so can't do without a circuit's wasm. */
+/**
+ * The capability that a worker advertises if it has neither a prover command nor a witness command, and
+ * therefore depends on the circuit's wasm.
+ */
 export const WASM_ONLY = "wasm-only";
 
 type Task = Pick<ProofJob, "circuit" | "task_id" | "attempt">;

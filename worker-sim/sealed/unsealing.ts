@@ -1,4 +1,7 @@
-/** Wraps a prover to decrypt sealed tasks for it, and ensures that only the proof is revealed. */
+/**
+ * Wraps a prover so that it can prove sealed tasks. The wrapper decrypts the input, encrypts any result file,
+ * and withholds progress and stall reasons, which could reveal private data.
+ */
 import { rm } from "node:fs/promises";
 import { SettingProblem } from "../../process/problem.ts";
 import { parseExactJson } from "../../src/api/json-file.ts";

@@ -55,7 +55,10 @@ function isValid(
   return atOnce(verifierOf(header)(proof, public_inputs)).valid;
 }
 
-/** Verifies a Groth16 or PLONK proof that another prover, such as snarkjs, has made. @throws {ProverError} if the proof is invalid */
+/**
+ * Verifies a Groth16 or PLONK proof from another prover, such as snarkjs. Throws `ProverError` if it is
+ * invalid.
+ */
 export function assertValid(
   circuit: string,
   header: ProvingKey,

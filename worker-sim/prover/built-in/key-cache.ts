@@ -7,10 +7,12 @@
 // That happens on a lowest-priority thread, and never blocks a proof.
 //
 // Derived points (switches.ts) share the same half. They are evicted first, because they can be reloaded from
-// disk. A running derivation uses the other half. It can take hours, so we stop it only when all of the
-// unreserved memory is needed, and the same applies to evicting derived points that weren't saved to disk. A
-// wrong witness must not be able to cause either, so the snarkjs fallback leaves their memory alone, and a
-// derivation starts only if there is enough memory for both it and a fallback.
+// disk. A running derivation uses the other half.
+//
+// A derivation can take hours, so we stop one, or evict derived points that aren't on disk, only when the
+// unreserved memory is completely exhausted. A client must not be able to cause that by submitting a wrong
+// witness, which triggers the snarkjs fallback. So fallbacks can't take this memory, and a derivation starts
+// only if there is enough memory for both it and a fallback.
 
 import { EventEmitter, once } from "node:events";
 import type { Worker } from "node:worker_threads";
@@ -248,7 +250,10 @@ export class KeyCache {
     await Promise.all([this.#building?.helper.terminate(), this.#switches.close()]);
   }
 
-  /** Shrinks the cache to its budget. A key that `isProtected` accepts loses only its precomputed points. */
+  /**
+   * Shrinks the cache to fit its budget. If `isProtected` returns true for a key, only its precomputed points
+   * can be evicted.
+   */
   #evict(isProtected: (path: string) => boolean): void {
     for (const path of this.#entries.keys())
       if (!isProtected(path) && this.#room() < 0) this.#switches.evict(path);
@@ -314,8 +319,8 @@ export class KeyCache {
   }
 
   /**
-   * Returns the size of the cache, together with the `further` arrays. Keys in use do not count, because the reservations of their proofs
-   * cover them, but their precomputed and derived points do.
+   * Returns the cache's size in bytes, including the arrays in `further`. A key that is in use is covered by
+   * its proof's reservation, so we count only its precomputed and derived points.
    */
   #size(further: readonly ArrayBufferView[] = []): number {
     const kept = Array.from(this.#entries.values(), ({ key }) => key);

@@ -13,8 +13,8 @@ import { NUMBER_BYTES } from "./limbs.ts";
 
 export const BUCKETS_MAX = 2 ** 16 + 1;
 /**
- * The number of points that the memory must hold, each in one cell: one for each bucket, and two for each pair of a batch of additions. The
- * bucket reduction (`regroup`) needs fewer than 4,096 more for its new buckets.
+ * The number of cells to allocate, each of which holds one point. We need one per bucket, and two per pair in
+ * a batch of additions. The bucket reduction (`regroup`) needs fewer than 4,096 more for its new buckets.
  */
 const CELLS = BUCKETS_MAX + 2 * BATCH + 4_096;
 
@@ -49,8 +49,8 @@ function listNonzero(digits: Int32Array, count: number): number {
 /** The buckets of Pippenger's method. All instances in a thread use the same WebAssembly memory, so only the newest one is valid. */
 export class Buckets {
   /**
-   * Keeps one instance alive between proofs. Otherwise the collection after each proof (garbage-collection.ts) would free V8's hidden class, and all
-   * methods would be optimised again.
+   * Keeps one instance alive between proofs. Otherwise, the garbage collection after each proof
+   * (garbage-collection.ts) would free V8's hidden class, and V8 would have to reoptimize every method.
    */
   static newest: Buckets | undefined;
   readonly group: Group;

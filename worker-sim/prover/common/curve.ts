@@ -26,7 +26,10 @@ import mcl from "./mcl.ts";
 /** The degree of the coordinates' field over the base field: 1 for G1, and 2 for G2. */
 export type Degree = 1 | 2;
 
-/** This many additions share an inversion, which costs as much as 20 additions. A larger batch would not stay in the cache. */
+/**
+ * The number of point additions that share one field inversion, which costs as much as 20 additions. A larger
+ * batch wouldn't fit in the CPU cache.
+ */
 export const BATCH = 1_024;
 
 /** The number from which the curve's field and order are constructed (Barreto and Naehrig 2005). */

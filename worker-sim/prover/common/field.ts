@@ -107,7 +107,7 @@ export class Field {
   readonly #inverse: number;
   /** For each folded column k, the limbs of 2^(44·(k − FOLDED)) modulo p. */
   readonly #folds: readonly (readonly number[])[];
-  /** The first bytes of the memory stay unused, so that the address 0 can mean none. */
+  /** The next free address. We skip the start of memory, so that address 0 can serve as a null pointer. */
   #reserved = VECTOR_BYTES;
   readonly #doubles = new Map<number, number>();
   readonly #constants = new Map<bigint, number>();

@@ -8,7 +8,7 @@ export type Code = readonly (number | Code)[];
 export type Address = number | Code;
 export type Routine = (...addresses: number[]) => void;
 
-/** Node's type declarations lack WebAssembly. */
+/** Declared here because Node's type definitions don't include WebAssembly. */
 declare const WebAssembly: {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Memory: new (size: { initial: number; maximum: number }) => { readonly buffer: ArrayBuffer };
@@ -89,7 +89,7 @@ interface Definition {
   readonly name: string;
   readonly parameters: number;
   readonly statements: Code[];
-  /** The types of the variables after the parameters. */
+  /** The types of the function's local variables, excluding its parameters. */
   readonly variables: number[];
 }
 
@@ -137,7 +137,7 @@ export class Generator {
     this.#add([codeOf(plus(address, step)), OP.tee, variable, codeOf(end), OP.below, OP.branchIf, 0, OP.end]);
   }
 
-  /** Throws if this Node has no relaxed SIMD. */
+  /** Compiles the module. Throws if this version of Node doesn't support relaxed SIMD. */
   compile(): object {
     const section = (id: number, items: Code): Code => [id, sized(list(items))];
     const each = (item: (definition: Definition, index: number) => Code) => this.#functions.map(item);
@@ -177,7 +177,7 @@ export class Generator {
 }
 
 export interface Instance {
-  /** The memory never grows, so views of it stay valid. It begins as zeros. */
+  /** A view of the instance's zero-initialized memory. The memory never grows, so the view stays valid. */
   readonly doubles: Float64Array;
   routine(name: string): Routine;
 }

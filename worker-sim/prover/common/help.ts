@@ -34,8 +34,9 @@ export function runWithHelp<Work extends SharedWork>(
   help: Help<Work> | undefined,
   meanwhile?: () => void,
 ): boolean {
-  // The work is offered once, as soon as this proof's share is more than one core. While all cores are busy it is not offered, so no other
-  // thread gets a reference to its buffers, which only a garbage collection in that thread would release.
+  // Offer the work once, as soon as this proof's share exceeds one core. We don't offer it while all cores
+  // are busy, because any thread that receives its buffers keeps them alive until that thread's next garbage
+  // collection.
   let unasked = work.threads_max > 1 ? help : undefined;
   function offer(): void {
     if (unasked === undefined || unasked.cores() === 1) return;

@@ -10,7 +10,7 @@ export const LIMB_BITS = 44;
 export const RADIX = 2 ** LIMB_BITS;
 export const NUMBER_BYTES = 8 * LIMBS;
 export const VECTOR_BYTES = LANES * NUMBER_BYTES;
-/** An element in a file has this many words of 32 bits. */
+/** The number of 32-bit words in a field element, as stored in a file. */
 export const WORDS = 8;
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
@@ -38,7 +38,10 @@ export function writeVector(doubles: Float64Array, vector: number, valueIn: (lan
   }
 }
 
-/** For a few vectors, and for shared memory, this loop is faster than `set`, which needs a view and copies each word atomically. */
+/**
+ * Copies `count` doubles. For short ranges and for shared memory, a loop is faster than `set`, which needs a
+ * subarray and copies each word atomically.
+ */
 export function copyDoubles(
   to: Float64Array,
   at: number,
@@ -90,7 +93,7 @@ export function pack(
   let highest = LIMBS - 1;
   while (highest > 0 && doubles[lane_at + LANES * highest] === 0) highest--;
   const lowest = doubles[lane_at] ?? 0;
-  // Circuits that work on bits have mostly such small values.
+  // Fast path for small nonnegative values, which dominate in circuits that operate on bits.
   if (highest === 0 && lowest >= 0) {
     words[at] = lowest;
     words[at + 1] = lowest / 2 ** 32;

@@ -14,11 +14,14 @@ export const DOMAIN_MAX = 2 ** 23;
  */
 export const GATES_MAX = 2 ** 20;
 /**
- * A Groth16 key of this size has fewer than 2^31 words of 32 bits, so every index into its constraints, points and scalars fits a signed 32-bit
- * integer.
+ * The maximum size of a Groth16 key. Such a key has fewer than 2^31 32-bit words, so every index into its
+ * constraints, points and scalars fits in a signed 32-bit integer.
  */
 const FILE_BYTES_MAX = 8e9;
-/** A Groth16 key has up to one G2 point of 192 bytes for each signal, in one typed array, which must stay below 4 GiB to be sent to another thread. */
+/**
+ * The maximum number of signals. A Groth16 key stores up to one 192-byte G2 point per signal in a single
+ * typed array, which must stay below 4 GiB to be sent to another thread.
+ */
 const SIGNALS_MAX = 22e6;
 
 function isSupported({ verifying_key: { protocol, curve } }: ProvingKey): boolean {

@@ -36,7 +36,7 @@ export interface Bases {
   readonly precomputation?: Precomputation | undefined;
 }
 
-/** The indexes from `first` to before `end`. */
+/** The half-open index range [first, end). */
 interface Span {
   readonly first: number;
   readonly end: number;
@@ -70,7 +70,10 @@ export function sharedArray<View>(
   return new Type(new SharedArrayBuffer(length * Type.BYTES_PER_ELEMENT));
 }
 
-/** From shared memory, `Buffer.copy` is faster than `set`, which V8 runs as one atomic access for each word. */
+/**
+ * Wraps an array in a `Buffer`. For shared memory, `Buffer.copy` is faster than `set`, which V8 implements as
+ * one atomic access per word.
+ */
 const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
   Buffer.from(buffer, byteOffset, byteLength);
 
@@ -166,7 +169,10 @@ function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
   });
 }
 
-/** Returns the points from `first` to before `end`. If the points are precomputed, it returns their multiples for this window instead. */
+/**
+ * Returns the points in the range [first, end), or their precomputed multiples for this window if there are
+ * any.
+ */
 function basesOf(
   { degree, indexes, points, precomputation }: Bases,
   { first, end }: Span,
@@ -211,8 +217,10 @@ export function emptyBitSums({ degree, precomputation }: Bases, { width, windows
 }
 
 /**
- * Runs Pippenger's method on the windows and points that `part` names, and writes the result into `words`, which must be all zeros.
- * @param scalars each has eight words of 32 bits, and is below 2^254 in magnitude. A negative one is in two's complement.
+ * Runs Pippenger's method on the windows and points in `part`, and writes the result to `words`, which must
+ * be zeroed.
+ *
+ * @param scalars Eight 32-bit words per scalar, in two's complement. Each must be below 2^254 in magnitude.
  */
 export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
   const { degree, precomputation } = bases;
@@ -235,8 +243,8 @@ export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart
     for (let at = 0; at < long.length; at += SELECTION_MAX) {
       let selected: Bases | undefined;
       for (const window of sparse_windows) {
-        // The copied points serve all windows, unless the points are precomputed: then each window has its own multiples, which are copied
-        // anew.
+        // Reuse the copied points for all windows, unless they are precomputed. In that case, each window has
+        // its own multiples, which we must copy separately.
         if (selected === undefined || precomputation)
           selected = select(basesOf(bases, points, window), long.subarray(at, at + SELECTION_MAX));
         add(selected, window);

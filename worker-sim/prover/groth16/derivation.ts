@@ -74,7 +74,7 @@ function twiddle(points: PointList, half: number, powerOfRoot: (k: number) => bi
   });
 }
 
-/** Replaces each two points that are `half` apart by their sum and their difference. */
+/** Replaces each pair of points that are `half` apart with their sum and difference. */
 function butterflies(points: PointList, half: number): void {
   const sums = new PointSums(points);
   for (let i = 0; i < points.length; i++) {
@@ -140,7 +140,7 @@ function addTerms(
   }
 }
 
-/** Returns the points K. It overwrites `scratch`. */
+/** Computes the points K, which replace C in a shifted key (see the file header). Overwrites `scratch`. */
 function shifted(source: DerivationSource, U: PointList, scratch: PointList): Bases {
   const { domain: n, witness_size } = source.header;
   const terms = new Uint32Array(source.terms);

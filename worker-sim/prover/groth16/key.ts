@@ -38,8 +38,9 @@ export interface DomainSizes {
 export interface Groth16Key {
   readonly header: ProvingKey;
   /**
-   * The nonzero entries of the constraint matrices A and B, in the layout of terms.ts. This is a bare buffer, because V8 silently cuts the
-   * length of a typed array to 32 bits in a message between threads. limits.ts keeps all other arrays below 4 GiB.
+   * The nonzero entries of the constraint matrices A and B, in the layout of terms.ts. This is a bare buffer,
+   * because V8 silently truncates a typed array's length to 32 bits when sending it to another thread.
+   * limits.ts keeps all other arrays below 4 GiB.
    */
   readonly terms: SharedArrayBuffer;
   readonly rows: RowCounts;

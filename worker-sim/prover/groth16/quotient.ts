@@ -43,12 +43,18 @@ const V = VECTOR_BYTES;
 const CHUNK_ROWS = CHUNK_CONSTRAINTS / LANES;
 /** While a chunk is evaluated, each of its rows has three sums: side A, side B, and the constant terms of side A if the key is shifted. */
 const [SUMS, CONSTANTS] = [3, 2];
-/** Side A is the total of two sums, so each may have half of the largest weight. */
+/**
+ * The weight limit for each sum (see common/field.ts). Side A adds two sums together, so each gets half of
+ * the maximum.
+ */
 const SUM_WEIGHT_MAX = WEIGHT_MAX / 2;
 /** With this modulus, `pack` writes a negative number in two's complement, so that a small one stays short in an MSM. */
 const SIGNED = Array<number>(LIMBS).fill(0);
 
-/** The buffers of one proof's quotient, all in shared memory. Those of the other method are empty. */
+/**
+ * The buffers for one proof's quotient, all in shared memory. Buffers that the chosen method doesn't need are
+ * empty.
+ */
 export interface Quotient {
   /** The scalars of each MSM. Until the last pass, U holds the values of side A, without their constant terms if the key is shifted. */
   readonly H: Uint32Array;
@@ -56,7 +62,10 @@ export interface Quotient {
   readonly Q: Uint32Array;
   /** The values of side B, in Montgomery form. */
   readonly side_b: Uint32Array;
-  /** For each chunk of constraints, its shares of the effective sizes of U and Q. Both methods count them. */
+  /**
+   * Each constraint chunk's contribution to the effective sizes of U and Q. It is recorded with or without
+   * derived points.
+   */
   readonly sizes: Float64Array;
 }
 
@@ -213,7 +222,7 @@ function evaluateChunk(
   if (terms.length === 0) return;
   const values = sumTerms(key, witness, terms);
   const on_domain = key.bases.U !== undefined;
-  // On the domain, the FFT needs no C, which comes last in a row.
+  // With derived points, the FFT doesn't need C, so we omit it from the end of each row.
   const row_doubles = ROW_BYTES[on_domain ? "derivative" : "coset"] >> 3;
   let [nonzero_rows, product_bits] = [0, 0];
   for (let i = 0; i < values.length / ((SUMS * V) / 8); i++) {
@@ -252,7 +261,7 @@ export function createQuotient({ header: { domain }, bases }: Groth16Key): {
   };
 }
 
-/** Returns what a finished quotient has counted. */
+/** Returns the effective sizes of the U and Q MSMs, as measured while computing the quotient. */
 export function domainSizesOf({ sizes }: Quotient): DomainSizes {
   const total = (which: number) => sizes.reduce((sum, size, i) => (i % 2 === which ? sum + size : sum), 0);
   return { U: total(0), Q: total(1) };

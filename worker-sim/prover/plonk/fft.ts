@@ -33,7 +33,10 @@ export function createDomain(n: number): Domain {
   return { n, root: rootOfUnity(n), matrix: new Float64Array(n * VECTOR_DOUBLES) };
 }
 
-/** Entry i of `roots` becomes the twiddle factor of block i in any round of an unshifted FFT of up to `count` vectors. */
+/**
+ * Fills `roots` so that entry i is the twiddle factor for block i, in any round of an unshifted FFT of up to
+ * `count` vectors.
+ */
 function fillRoots(count: number, root: bigint): void {
   const { multiply, fft } = workspace();
   setRegister(fft.factor, root);

@@ -42,7 +42,8 @@ const calculators = new Map<
 
 /** Returns the path of the registered wasm, if the job's witness comes from this thread's cached calculator. */
 function cachedWasmOf({ files, task_files, original_wasm, plan }: ThreadJob): string | undefined {
-  // The main thread has to learn of a recompiled calculator's failure, and reruns the job itself.
+  // Don't retry here for a recompiled calculator. The main thread needs to see its failure, and reruns the
+  // job itself.
   if (plan?.recompiled !== undefined) return undefined;
   return original_wasm || task_files?.witness !== undefined ? undefined : files?.wasm;
 }
