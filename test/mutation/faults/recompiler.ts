@@ -113,8 +113,8 @@ export const recompiler: readonly Mutation[] = [
     id: "recompiled-accepts-more",
     fault: "a recompiled calculator that skips an assertion stays in use",
     file: PLAN,
-    before: "error instanceof NoWitness",
-    after: "false",
+    before: 'if (error instanceof NoWitness) report("state", STATE.disagreed);',
+    after: "",
     killer: COMPARES,
   },
   {

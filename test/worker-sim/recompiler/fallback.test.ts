@@ -5,13 +5,17 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readSignals } from "../../../src/proofs/signal-input.ts";
 import { loadCalculator, NoWitness } from "../../../worker-sim/prover/calculator/calculator.ts";
 import {
   COMPARE_EVERY,
   RecompiledCalculators,
 } from "../../../worker-sim/prover/dispatch/recompiled-calculators.ts";
+import { mclReady } from "../../../worker-sim/prover/common/mcl.ts";
+import { createDispatcher } from "../../../worker-sim/prover/dispatch/dispatch.ts";
+import { readProvingKey } from "../../../worker-sim/prover/files/binary-files.ts";
+import { loadKey } from "../../../worker-sim/prover/groth16/key.ts";
 import { recompileInBackground } from "../../../worker-sim/prover/recompiler/background.ts";
 import { type Recompiled, recompile } from "../../../worker-sim/prover/recompiler/recompile.ts";
 import type { ThreadJob } from "../../../worker-sim/prover/thread-job.ts";
@@ -118,6 +122,13 @@ test.each(Object.entries(FAULTS))(
   },
 );
 
+test("a recompiled calculator that accepts an input which the original rejects is replaced", async () => {
+  const { events, prove } = await startWithTwin();
+  // The unexpected public signal causes a rerun.
+  await expect(prove(REJECTED, { input: { p: 3, s: REJECTED } })).rejects.toThrow("a constraint failed");
+  expect(events).toEqual(["disagreed"]);
+});
+
 test("the first recompiled witness is compared with the original's", async () => {
   const { events, build, usesTwin } = start();
   await build();
@@ -166,6 +177,58 @@ test("a task uses the original calculator if a rerun wouldn't fit in its time li
   const { usesTwin } = await startWithTwin();
   expect(await usesTwin({ max_runtime_ms: 2_000 })).toBe(false);
   expect(await usesTwin({ max_runtime_ms: 3_600_000 })).toBe(true);
+});
+
+describe("the time available for a rerun", () => {
+  const LIMIT_MS = 60_000;
+
+  /** Runs a dispatcher whose threads only advance a fake clock. */
+  async function startOnFakeClock() {
+    vi.useFakeTimers({ toFake: ["performance"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const files = circuitFiles("mul");
+    await mclReady;
+    const key = await loadKey(files.zkey, await readProvingKey(files.zkey));
+    const state = { loadMs: 0, timesOut: false, usedTwin: false };
+    const dispatcher = createDispatcher(
+      async ({ load_key, plan }) => {
+        if (load_key) {
+          vi.advanceTimersByTime(state.loadMs);
+          return { type: "loaded", key };
+        }
+        if (state.timesOut) {
+          vi.advanceTimersByTime(LIMIT_MS);
+          throw new DOMException("timed out", "AbortError");
+        }
+        state.usedTwin = plan?.recompiled === twin;
+        return { type: "proved", proof: {}, public_inputs: [], duration_ms: 0 };
+      },
+      { recompileAfterMs: 0, recompile: async () => twin },
+    );
+    onTestFinished(dispatcher.close);
+    async function usesTwin(zkey = files.zkey): Promise<boolean> {
+      const job = { circuit: "mul", task_id: crypto.randomUUID(), input: {}, max_runtime_ms: LIMIT_MS };
+      await dispatcher.run({ ...job, files: { ...files, zkey } });
+      return state.usedTwin;
+    }
+    await eventually("the twin is in use", () => usesTwin());
+    return { state, usesTwin };
+  }
+
+  test("excludes the time spent loading the key", async () => {
+    const { state, usesTwin } = await startOnFakeClock();
+    state.loadMs = LIMIT_MS - 1_000;
+    expect(await usesTwin("another.zkey")).toBe(false);
+    expect(await usesTwin("another.zkey")).toBe(true);
+  });
+
+  test("isn't affected by another task that timed out", async () => {
+    const { state, usesTwin } = await startOnFakeClock();
+    state.timesOut = true;
+    await expect(usesTwin()).rejects.toThrow("timed out");
+    state.timesOut = false;
+    expect(await usesTwin()).toBe(true);
+  });
 });
 
 test("the witnesses decide whether the calculator is to blame, however the proofs end", async () => {

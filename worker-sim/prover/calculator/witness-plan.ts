@@ -9,7 +9,7 @@ import { type Calculator, NoWitness } from "./calculator.ts";
 import type { Recompiled } from "../recompiler/recompile.ts";
 
 /** The progress of a job's witness. The last two are the outcomes of a comparison. */
-export const STATE = { notStarted: 0, calculating: 1, calculated: 2, agreed: 3, disagreed: 4 };
+export const STATE = { notStarted: 0, calculating: 1, calculated: 2, rejected: 3, agreed: 4, disagreed: 5 };
 
 const FIELDS = {
   state: 0,
@@ -63,10 +63,15 @@ export function calculateAsPlanned(
   }
   function runChosen(): Uint8Array {
     report("state", STATE.calculating);
-    const witness = plan.recompiled ? calculator.calculateWith(plan.recompiled, signals) : runOriginal();
-    report("checksum", crc32(witness));
-    report("state", STATE.calculated);
-    return witness;
+    try {
+      const witness = plan.recompiled ? calculator.calculateWith(plan.recompiled, signals) : runOriginal();
+      report("checksum", crc32(witness));
+      report("state", STATE.calculated);
+      return witness;
+    } catch (error) {
+      if (error instanceof NoWitness) report("state", STATE.rejected);
+      throw error;
+    }
   }
   const digestOf = (run: () => Uint8Array) => hash("sha256", run());
 

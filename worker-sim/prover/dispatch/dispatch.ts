@@ -95,6 +95,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
   /** Returns undefined if the built-in prover can't load the key. */
   async function proveBuiltIn(
     job: ThreadJob,
+    deadlineMs: number,
     signal?: AbortSignal,
     { bypassCache = false } = {},
   ): Promise<ThreadResult | undefined> {
@@ -109,7 +110,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     const use = await keys.begin(zkey, signal);
     try {
       const key = await (bypassCache ? load() : keys.load(use, load, signal));
-      const answer = key && (await proveWith(job, key, signal));
+      const remainingMs = deadlineMs - performance.now();
+      const answer = key && (await proveWith({ ...job, max_runtime_ms: remainingMs }, key, signal));
       if (answer?.type === "unproved") return answer;
       if (answer?.type !== "proved") return undefined;
       const { msm_sizes, domain_sizes, ...proved } = answer;
@@ -155,14 +157,17 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       if ((job.witness_file ?? job.signals_file ?? job.to_verify) !== undefined)
         return runWithoutKey(job, signal);
       const zkey = zkeyOf(job);
-      const first = triesBuiltIn(zkey) ? await proveBuiltIn(job, signal) : undefined;
+      const deadlineMs = performance.now() + (job.max_runtime_ms ?? Infinity);
+      const first = triesBuiltIn(zkey) ? await proveBuiltIn(job, deadlineMs, signal) : undefined;
       if (first?.type === "proved") return first;
       if (first?.type === "unproved" && isDiagnosed(job, first)) return first;
       if (first?.type === "unproved" && job.is_mismatched) {
         // A damaged key in memory would also fail twice in the same way. The cached copy stays loaded while
         // other proofs use it, so this proof loads its own, which its memory reservation covers.
         keys.forget(zkey);
-        const second = await proveBuiltIn(job, signal, { bypassCache: true }).finally(collectEverywhere);
+        const second = await proveBuiltIn(job, deadlineMs, signal, { bypassCache: true }).finally(
+          collectEverywhere,
+        );
         if (second !== undefined) return compare(job, first, second);
       }
       if (triesBuiltIn(zkey) && confirmed.has(job.task_id)) throw unsatisfiedKeyError(job.circuit);

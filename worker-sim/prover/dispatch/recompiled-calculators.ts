@@ -63,7 +63,7 @@ interface Entry {
   spentMs: number;
   /** The longest time that the original calculator has taken for a witness. */
   slowestMs: number;
-  /** The longest time that a job has taken, including its proof. */
+  /** The longest time that a job has taken, including its proof. A timeout doesn't count, or every later limit would look too tight. */
   slowestJobMs: number;
   recompiled: Recompiled | undefined;
   /** Whether `recompiled` has matched the original at least once. */
@@ -73,8 +73,10 @@ interface Entry {
 
 /** Whether the recompiled calculator caused a job's failure, judging by the original's witness in the rerun. */
 function isToBlame(failed: WitnessPlan, rerun: WitnessPlan, limitMs: number): boolean {
-  if (reported(rerun, "state") !== STATE.calculated) return false;
-  const state = reported(failed, "state");
+  const [state, originalState] = [reported(failed, "state"), reported(rerun, "state")];
+  if (originalState === STATE.rejected) return state === STATE.calculated;
+  if (originalState !== STATE.calculated) return false;
+  if (state === STATE.rejected) return true;
   // A timeout proves nothing if the original was just as slow for this input.
   if (state === STATE.calculating) return reported(rerun, "originalMs") < limitMs;
   return state === STATE.calculated && reported(failed, "checksum") !== reported(rerun, "checksum");
@@ -136,12 +138,13 @@ export class RecompiledCalculators {
   ): Promise<Answer> {
     const entry = this.#entryFor(job);
     if (entry === undefined) return prove(job, signal);
-    const proveWith = (plan: WitnessPlan, abort = signal) => {
+    const proveWith = async (plan: WitnessPlan, abort = signal) => {
       const startMs = performance.now();
-      return prove({ ...job, plan }, abort).finally(() => {
-        entry.slowestJobMs = Math.max(entry.slowestJobMs, performance.now() - startMs);
-        this.#record(entry, plan, job.circuit);
-      });
+      const answer = await prove({ ...job, plan }, abort).finally(() =>
+        this.#record(entry, plan, job.circuit),
+      );
+      entry.slowestJobMs = Math.max(entry.slowestJobMs, performance.now() - startMs);
+      return answer;
     };
     const plan = this.#planFor(entry, job);
     if (plan.recompiled === undefined) return proveWith(plan);
