@@ -201,8 +201,8 @@ export const prover: readonly Mutation[] = [
     id: "negative-scalar-cut",
     fault: "an MSM reads a negative scalar as a large positive one",
     file: `${COMMON}/msm.ts`,
-    before: "word === WORDS - 1 ? low >> 31 :",
-    after: "word === WORDS - 1 ? 0 :",
+    before: ">> signShift",
+    after: ">>> signShift",
     killer: test(AGREEMENT, "an MSM reads negative scalars with windows of every width"),
   },
   {

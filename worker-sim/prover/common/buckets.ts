@@ -5,7 +5,7 @@
 // points need no sorting.
 //
 // A cell is the memory for one point. Each bucket that is not empty has a cell, and a sum overwrites the cell of its pair's first point. A
-// new point is read in place, either from the input buffer (the inbox) or, in `regroup`, from the cell of an old bucket. It is copied into
+// new point is read in place, either from the input buffer (the inbox) or, after `regroup`, from the cell of an old bucket. It is copied into
 // a cell only if its bucket is empty.
 
 import { BATCH, type Degree, type Group, openCurve } from "./curve.ts";
@@ -25,6 +25,14 @@ export function groupOf(degree: Degree): Group {
   return groups[degree];
 }
 
+// The bookkeeping arrays are module constants, so that V8 compiles their addresses and lengths into the loops.
+
+/** For each bucket, the address of its point, or 0 if the bucket is empty. */
+const cells = new Int32Array(BUCKETS_MAX);
+/** The operands of the next batch of additions, as `Group` defines them. */
+const firsts = new Int32Array(BATCH);
+const seconds = new Int32Array(BATCH);
+const signs = new Float64Array(BATCH);
 /** The free list: a stack of the addresses of unused cells. A cell is the memory for one point. */
 const free = new Int32Array(CELLS);
 /** For each pair of points in the next batch of additions, the bucket that gets its sum. */
@@ -32,8 +40,9 @@ const targets = new Int32Array(BATCH);
 /** For each pair of the next batch, 1 if its second point is an earlier sum, whose cell goes back to `free` after the addition. */
 const frees_second = new Uint8Array(BATCH);
 
-/** The positions in the input buffer of the points whose digit is not 0. */
+/** The positions in the input buffer of the points whose digit is not 0, and those digits. */
 const nonzero = new Int32Array(BATCH);
+const nonzeroDigits = new Int32Array(BATCH);
 
 /** Fills `nonzero`, and returns its length. The loop has no branch, because the processor could not predict which digits are 0. */
 function listNonzero(digits: Int32Array, count: number): number {
@@ -41,6 +50,7 @@ function listNonzero(digits: Int32Array, count: number): number {
   for (let i = 0; i < count; i++) {
     const digit = digits[i] ?? 0;
     nonzero[listed] = i;
+    nonzeroDigits[listed] = digit;
     listed += (digit | (0 - digit)) >>> 31;
   }
   return listed;
@@ -54,8 +64,7 @@ export class Buckets {
    */
   static newest: Buckets | undefined;
   readonly group: Group;
-  /** For each bucket, the address of its point, or 0 if the bucket is empty. */
-  #cells: Int32Array;
+  #count = 0;
   #pairs = 0;
   #freed = 0;
   /** The address from which new cells (memory for one point each) are allocated. The cells follow an input buffer of BATCH points. */
@@ -63,7 +72,7 @@ export class Buckets {
 
   constructor(degree: Degree, count: number) {
     this.group = groupOf(degree);
-    this.#cells = new Int32Array(count);
+    this.#clear(count);
     this.#unused = this.group.cells + BATCH * this.group.point_bytes;
     Buckets.newest = this;
   }
@@ -75,8 +84,8 @@ export class Buckets {
 
   /** Returns the memory into which the caller writes `count` points for `addInbox`. */
   inbox(count: number): Float64Array {
-    const { doubles, cells, point_bytes } = this.group;
-    return doubles.subarray(cells >> 3, (cells + count * point_bytes) >> 3);
+    const { doubles, cells: inbox, point_bytes } = this.group;
+    return doubles.subarray(inbox >> 3, (inbox + count * point_bytes) >> 3);
   }
 
   /**
@@ -84,16 +93,15 @@ export class Buckets {
    * point.
    */
   addInbox(count: number, digits: Int32Array, base: number): void {
-    const { cells: inbox, point_bytes, firsts, seconds, signs } = this.group;
-    const cells = this.#cells;
+    const { cells: inbox, point_bytes } = this.group;
     let pair = this.#pairs;
     frees_second.fill(0, pair);
     const listed = listNonzero(digits, count);
-    // A point is copied into an empty bucket, or else queued for addition to the bucket's point. The loop inlines `#add`, with all fields
+    // A point is copied into an empty bucket, or else queued for addition to the bucket's point. The loop inlines `add`, with all fields
     // in local variables, because an MSM spends a tenth of its time here.
     for (let nth = 0; nth < listed; nth++) {
       const i = nonzero[nth] ?? 0;
-      const digit = digits[i] ?? 0;
+      const digit = nonzeroDigits[nth] ?? 0;
       const point = inbox + i * point_bytes;
       const sign = (digit >> 31) | 1;
       const bucket = base + Math.imul(digit, sign);
@@ -113,59 +121,46 @@ export class Buckets {
   /** Runs all queued additions, and returns the address of each bucket's sum, or 0 for the point at infinity. */
   sums(): Int32Array {
     while (this.#pairs > 0) this.#addPairs();
-    return this.#cells;
+    return cells.slice(0, this.#count);
   }
 
-  /** Replaces the buckets by `count` new ones. For each old bucket, `spread` calls `addTo` with every new bucket that gets its sum. */
-  regroup(count: number, spread: (bucket: number, addTo: (target: number) => void) => void): void {
+  /** Replaces the buckets with `count` empty ones. Returns the old buckets' sums, which remain valid as arguments of `add`. */
+  regroup(count: number): Int32Array {
     const sums = this.sums();
-    this.#cells = new Int32Array(count);
-    let cell = 0;
-    const addTo = (target: number) => {
-      this.#add(target, cell, 1);
-      if (this.#pairs === BATCH) this.#addPairs();
-    };
-    for (let bucket = 0; bucket < sums.length; bucket++) {
-      cell = sums[bucket] ?? 0;
-      if (cell !== 0) spread(bucket, addTo);
-    }
+    this.#clear(count);
+    return sums;
   }
 
-  /**
-   * Adds the point at the address `point` to a bucket. The addition may be queued, so the point must not change until the next batch has
-   * run.
-   */
-  #add(bucket: number, point: number, sign: number): void {
-    if (this.#cells[bucket] === 0) this.#cells[bucket] = this.#copy(point, sign);
-    else this.#pair(bucket, point, sign, 0);
+  /** Adds the point at the address `point` to a bucket. The addition may be queued, so the point must not change until it has run. */
+  add(bucket: number, point: number): void {
+    if (cells[bucket] === 0) cells[bucket] = this.#copy(point, 1);
+    else this.#pair(bucket, point, 1, 0);
+    if (this.#pairs === BATCH) this.#addPairs();
+  }
+
+  #clear(count: number): void {
+    this.#count = count;
+    cells.fill(0, 0, count);
   }
 
   #copy(point: number, sign: number): number {
-    const { doubles, point_bytes } = this.group;
     if (this.#freed === 0) {
       free[this.#freed++] = this.#unused;
-      this.#unused += point_bytes;
+      this.#unused += this.group.point_bytes;
     }
     const cell = free[--this.#freed] ?? 0;
-    const to = cell >> 3;
-    const from = point >> 3;
-    const half = point_bytes >> 4;
-    for (let i = 0; i < half; i++) {
-      doubles[to + i] = doubles[from + i] ?? 0;
-      doubles[to + half + i] = sign * (doubles[from + half + i] ?? 0);
-    }
+    this.group.copy(cell, point, sign);
     return cell;
   }
 
   #pair(bucket: number, second: number, sign: number, frees: 0 | 1): void {
-    const { firsts, seconds, signs } = this.group;
     const pair = this.#pairs++;
-    firsts[pair] = this.#cells[bucket] ?? 0;
+    firsts[pair] = cells[bucket] ?? 0;
     seconds[pair] = second;
     signs[pair] = sign;
     frees_second[pair] = frees;
     targets[pair] = bucket;
-    this.#cells[bucket] = 0;
+    cells[bucket] = 0;
   }
 
   /**
@@ -173,10 +168,13 @@ export class Buckets {
    * queued as a new pair. A queue that is full again is run at once, so there is always room for one more pair afterwards.
    */
   #addPairs(): void {
-    const { firsts, seconds, vanished } = this.group;
-    const cells = this.#cells;
+    const { group } = this;
+    const { vanished } = group;
     const count = this.#pairs;
-    this.group.addPairs(count);
+    group.firsts.set(firsts);
+    group.seconds.set(seconds);
+    group.signs.set(signs);
+    group.addPairs(count);
     this.#pairs = 0;
     // This loop refills the queue while it reads it. That is safe: each sum queues at most one pair, so only entries already read are
     // overwritten.

@@ -7,8 +7,18 @@
 // odd order.
 
 import { bn254 } from "@noble/curves/bn254.js";
-import { Field, R } from "./field.ts";
-import { type Address, type Code, type Instance, plus, type Routine, scaled } from "./generator.ts";
+import { Field, PAIR_BYTES, R } from "./field.ts";
+import {
+  type Address,
+  type Code,
+  type Instance,
+  load,
+  loadAddress,
+  negate,
+  plus,
+  type Routine,
+  scaled,
+} from "./generator.ts";
 import {
   isZero,
   LANES,
@@ -121,6 +131,23 @@ function defineGroup(field: Field, degree: Degree, places: Places): void {
   const slotAt = (offset: Code) =>
     generator.keepAddress(plus(slots, scaled(offset, place.bytes / LIST_STEP)));
 
+  const pointBytes = 2 * degree * NUMBER_BYTES;
+  for (const name of ["copy", "copyNegated"]) {
+    define(name, (to, from) => {
+      for (let offset = 0; offset < pointBytes; offset += PAIR_BYTES) {
+        const limbs = load(from, offset);
+        generator.store(to, offset, name === "copy" || offset < pointBytes / 2 ? limbs : negate(limbs));
+      }
+    });
+  }
+  // Pulls the first point of each pair into the CPU's cache by reading it, because WebAssembly has no prefetch instruction. Unlike `chord`,
+  // this loop is short enough to have many cache misses in flight. The stores only keep V8 from removing the loads.
+  define("prefetch", (listBytes) =>
+    generator.loop(firsts, plus(firsts, listBytes), 4, (entry) => {
+      const first = generator.keepAddress(loadAddress(entry, 0));
+      for (const offset of [0, pointBytes - PAIR_BYTES]) generator.store(spare, offset, load(first, offset));
+    }),
+  );
   // Copies each pair of points into scratch memory, and computes the slope's numerator (`rise` = ±y2 − y1) and denominator
   // (`run` = x2 − x1). The loop does little besides loading, so the processor overlaps its cache misses.
   generator.define(`chord ${degree}`, (list_bytes) =>
@@ -279,6 +306,9 @@ export class Group {
   readonly #slot: ReturnType<typeof slotOf>;
   readonly #run: Readonly<
     Record<
+      | "copy"
+      | "copyNegated"
+      | "prefetch"
       | "chord"
       | "tangent"
       | "accumulate"
@@ -305,6 +335,9 @@ export class Group {
     this.#slot = slotOf(degree);
     const own = (name: string) => routine(`${name} ${degree}`);
     this.#run = {
+      copy: own("copy"),
+      copyNegated: own("copyNegated"),
+      prefetch: own("prefetch"),
       chord: own("chord"),
       tangent: own("tangent"),
       accumulate: own("accumulate"),
@@ -324,20 +357,26 @@ export class Group {
    */
   addPairs(count: number, doubling = false): void {
     const { doubles } = this;
-    const { chord, tangent, accumulateAll, finishAll } = this.#run;
+    const { prefetch, chord, tangent, accumulateAll, finishAll } = this.#run;
     const { slots, one } = this.#layout;
     const { bytes, before, rise } = this.#slot;
     const padded = this.#pad(count);
     this.vanished.fill(0, 0, padded);
     doubles.copyWithin((slots + before) / 8, one / 8, (one + V) / 8);
     const end = slots + (padded / LANES) * bytes;
-    this.#prefetch(count);
+    prefetch(4 * padded);
     chord(4 * padded);
     for (let slot = slots; doubling && slot < end; slot += bytes) tangent(slot, slot + rise);
     accumulateAll(4 * padded);
     if (this.#hasZero(end + before)) this.#replaceVerticalChords(padded);
     this.#invert(end + before);
     finishAll(4 * padded);
+  }
+
+  /** Copies a point between two addresses, and negates it if `sign` is −1. */
+  copy(to: number, from: number, sign: number): void {
+    if (sign > 0) this.#run.copy(to, from);
+    else this.#run.copyNegated(to, from);
   }
 
   /** For each i below `count`, writes the point (β·x, y) to `firsts[i]`, where (x, y) is the point of G1 at `seconds[i]` and β³ = 1. */
@@ -353,22 +392,6 @@ export class Group {
     seconds.fill(seconds[count - 1] ?? 0, count, padded);
     signs.fill(signs[count - 1] ?? 0, count, padded);
     return padded;
-  }
-
-  /**
-   * Pulls the first point of each pair into the processor's cache by reading it, because WebAssembly has no prefetch instruction. This loop
-   * is short enough to have many cache misses in flight at once, unlike the routine `chord`, which reads the points next.
-   */
-  #prefetch(count: number): void {
-    const { doubles, firsts } = this;
-    const last = (this.point_bytes >> 3) - 1;
-    let sum = 0;
-    for (let pair = 0; pair < count; pair++) {
-      const at = (firsts[pair] ?? 0) >> 3;
-      sum += (doubles[at] ?? 0) + (doubles[at + last] ?? 0);
-    }
-    // The sum is stored only so that V8 keeps the loop.
-    doubles[this.#layout.spare >> 3] = sum;
   }
 
   #hasZero(vector: number): boolean {

@@ -51,7 +51,7 @@ const ROUNDER = 3 * 2 ** 95;
  * halves is interleaved, so that V8 can fuse each pair of instructions into one AVX2 instruction.
  */
 const HALVES = [0, 1];
-const PAIR_BYTES = 16;
+export const PAIR_BYTES = 16;
 /** The reduction folds this many columns. With one more, a result could exceed p. */
 const FOLDED = LIMBS - 2;
 

@@ -58,6 +58,7 @@ function simd(opcode: number): (...operands: Code[]) => Code {
   return (...operands) => [operands, instruction];
 }
 
+export const negate = simd(0xed);
 export const add = simd(0xf0);
 export const subtract = simd(0xf1);
 export const times = simd(0xf2);

@@ -39,18 +39,11 @@ export function writeVector(doubles: Float64Array, vector: number, valueIn: (lan
 }
 
 /**
- * Copies `count` doubles. For short ranges and for shared memory, a loop is faster than `set`, which needs a
- * subarray and copies each word atomically.
+ * Wraps an array in a `Buffer`. For shared memory, `Buffer.copy` is faster than `set`, which V8 implements as
+ * one atomic access per word.
  */
-export function copyDoubles(
-  to: Float64Array,
-  at: number,
-  from: Float64Array,
-  first: number,
-  count: number,
-): void {
-  for (let i = 0; i < count; i++) to[at + i] = from[first + i] ?? 0;
-}
+export const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
+  Buffer.from(buffer, byteOffset, byteLength);
 
 /** Whether all limbs of one field element in a SIMD vector are 0. `lane_at` is the index of its lowest limb. */
 export function isZero(doubles: Float64Array, lane_at: number): boolean {

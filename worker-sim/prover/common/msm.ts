@@ -7,7 +7,7 @@
 import { Buckets, groupOf } from "./buckets.ts";
 import { BITS, windowsOf } from "./costs.ts";
 import { BATCH, type Degree } from "./curve.ts";
-import { LIMBS, range, WORDS } from "./limbs.ts";
+import { bufferOf, LIMBS, range, WORDS } from "./limbs.ts";
 
 /**
  * Several narrow windows are processed at once, with about this many buckets in all. Bucket accumulation and reduction both end with nearly
@@ -70,12 +70,8 @@ export function sharedArray<View>(
   return new Type(new SharedArrayBuffer(length * Type.BYTES_PER_ELEMENT));
 }
 
-/**
- * Wraps an array in a `Buffer`. For shared memory, `Buffer.copy` is faster than `set`, which V8 implements as
- * one atomic access per word.
- */
-const bufferOf = ({ buffer, byteOffset, byteLength }: Float64Array): Buffer =>
-  Buffer.from(buffer, byteOffset, byteLength);
+/** Returns the number of buckets in a window. With `**` instead of a shift, V8 would calculate every bucket's index in floating point. */
+const setSizeOf = (width: number): number => (1 << (width - 1)) + 1;
 
 /** Returns the length of a scalar without the leading bits that only repeat its sign. */
 function bitLength(scalars: Uint32Array, index: number): number {
@@ -116,10 +112,14 @@ function readDigits(
   const below = window * width - 1;
   const word = below >> 5;
   const shift = below & 31;
+  // Both loads are unconditional, so that V8 moves its checks of the array out of the loop.
+  const [lowWord, highWord] = [Math.max(word, 0), Math.min(word + 1, WORDS - 1)];
+  const lowMask = word < 0 ? 0 : -1;
+  const signShift = word === WORDS - 1 ? 31 : 0;
   for (let i = 0; i < count; i++) {
-    const at = WORDS * (indexes[first + i] ?? 0) + word;
-    const low = word < 0 ? 0 : (scalars[at] ?? 0);
-    const high = word === WORDS - 1 ? low >> 31 : (scalars[at + 1] ?? 0);
+    const at = WORDS * (indexes[first + i] ?? 0);
+    const low = (scalars[at + lowWord] ?? 0) & lowMask;
+    const high = (scalars[at + highWord] ?? 0) >> signShift;
     const bits = (low >>> shift) | ((high << 1) << (31 - shift));
     digits[i] = (((bits << (31 - width)) >> (31 - width)) + 1) >> 1;
   }
@@ -151,22 +151,28 @@ function distribute(
  * summed by the low half and by the high half of their digit's bits, so that each takes only two additions.
  */
 function reduceBuckets(buckets: Buckets, sets: number, width: number): void {
-  const [set_size, low_bits] = [2 ** (width - 1) + 1, width >> 1];
+  const [set_size, low_bits] = [setSizeOf(width), width >> 1];
   const lows = 1 << low_bits;
   const halves = lows + (set_size >> low_bits) + 1;
-  buckets.regroup(sets * halves, (bucket, addTo) => {
-    const set = Math.floor(bucket / set_size);
-    const digit = bucket - set * set_size;
-    const low = digit & (lows - 1);
-    if (low > 0) addTo(set * halves + low);
-    if (digit >= lows) addTo(set * halves + lows + (digit >> low_bits));
-  });
-  buckets.regroup(sets * width, (bucket, addTo) => {
-    const set = Math.floor(bucket / halves);
-    const half = bucket - set * halves;
-    const value = half < lows ? half : (half - lows) << low_bits;
-    for (let bit = 0; bit < width; bit++) if ((value >> bit) & 1) addTo(set * width + bit);
-  });
+  const byDigit = buckets.regroup(sets * halves);
+  for (let set = 0; set < sets; set++) {
+    for (let digit = 1; digit < set_size; digit++) {
+      const sum = byDigit[set * set_size + digit] ?? 0;
+      if (sum === 0) continue;
+      const low = digit & (lows - 1);
+      if (low > 0) buckets.add(set * halves + low, sum);
+      if (digit >= lows) buckets.add(set * halves + lows + (digit >> low_bits), sum);
+    }
+  }
+  const byHalf = buckets.regroup(sets * width);
+  for (let set = 0; set < sets; set++) {
+    for (let half = 0; half < halves; half++) {
+      const sum = byHalf[set * halves + half] ?? 0;
+      if (sum === 0) continue;
+      const value = half < lows ? half : (half - lows) << low_bits;
+      for (let bit = 0; bit < width; bit++) if ((value >> bit) & 1) buckets.add(set * width + bit, sum);
+    }
+  }
 }
 
 /**
@@ -225,7 +231,7 @@ export function emptyBitSums({ degree, precomputation }: Bases, { width, windows
 export function computeMsmPart(bases: Bases, scalars: Uint32Array, part: MsmPart, { words }: BitSums): void {
   const { degree, precomputation } = bases;
   const { width, windows, points } = part;
-  const set_size = 2 ** (width - 1) + 1;
+  const set_size = setSizeOf(width);
   const together = precomputation ? windows.end - windows.first : Math.ceil(BUCKETS_TOGETHER / set_size);
   const long = part.is_sparse
     ? longPositions(basesOf(bases, points, 0).indexes, scalars, width)

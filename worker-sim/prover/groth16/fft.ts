@@ -29,7 +29,7 @@
 import { bn254 } from "@noble/curves/bn254.js";
 import { type Field, R } from "../common/field.ts";
 import { type Instance, plus } from "../common/generator.ts";
-import { copyDoubles, LANES, range, VECTOR_BYTES, writeVector } from "../common/limbs.ts";
+import { bufferOf, LANES, range, VECTOR_BYTES, writeVector } from "../common/limbs.ts";
 import { DOMAIN_MAX } from "../common/limits.ts";
 import { log2, reversed, rootOfUnity } from "../common/roots.ts";
 import type { Stage } from "../common/stages.ts";
@@ -141,6 +141,7 @@ export class Fft {
   readonly #kind: Transform;
   readonly #row_bytes: number;
   readonly #doubles: Float64Array;
+  readonly #bytes: Buffer;
   readonly #at;
   readonly #run;
   /** The domain for which `first_factors` and `steps` were computed. */
@@ -150,6 +151,7 @@ export class Fft {
     this.#kind = kind;
     this.#row_bytes = ROW_BYTES[kind];
     this.#doubles = doubles;
+    this.#bytes = bufferOf(doubles);
     this.#at = { ...addresses, ...addresses.crossings[kind] };
     this.#run = {
       multiply: routine("multiply"),
@@ -163,7 +165,7 @@ export class Fft {
   }
 
   /** Returns the three passes as stages. The last calls `finish` for each row of the result, as `#thirdPass` describes. */
-  stages(rows: Float64Array, domain: number, finish: (address: number, row: number) => void): Stage[] {
+  stages(rows: Buffer, domain: number, finish: (address: number, row: number) => void): Stage[] {
     const { width, height } = shapeOf(domain);
     return [
       { parts: width, run: (column) => this.#firstPass(rows, domain, column) },
@@ -172,7 +174,7 @@ export class Fft {
     ];
   }
 
-  #firstPass(rows: Float64Array, domain: number, column: number): void {
+  #firstPass(rows: Buffer, domain: number, column: number): void {
     const { width, height } = shapeOf(domain);
     const { line, inverse } = this.#at;
     for (let i = 0; i < height; i++) this.#read(line + i * this.#row_bytes, rows, i * width + column, 1);
@@ -180,7 +182,7 @@ export class Fft {
     for (let i = 0; i < height; i++) this.#write(line + i * this.#row_bytes, rows, i * width + column, 1);
   }
 
-  #secondPass(rows: Float64Array, domain: number, block: number): void {
+  #secondPass(rows: Buffer, domain: number, block: number): void {
     const { width, height } = shapeOf(domain);
     const { line, crossed_line, inverse, forward, factors, first_factors, steps } = this.#at;
     const { advance, cross } = this.#run;
@@ -204,7 +206,7 @@ export class Fft {
    * values of each polynomial), and with the index of that row in natural, not bit-reversed, order.
    */
   #thirdPass(
-    rows: Float64Array,
+    rows: Buffer,
     domain: number,
     column: number,
     finish: (address: number, row: number) => void,
@@ -284,13 +286,11 @@ export class Fft {
     this.#doubles.copyWithin(to >> 3, from >> 3, (from + vectors * V) >> 3);
   }
 
-  #read(address: number, rows: Float64Array, first: number, count: number): void {
-    const length = this.#row_bytes >> 3;
-    copyDoubles(this.#doubles, address >> 3, rows, first * length, count * length);
+  #read(address: number, rows: Buffer, first: number, count: number): void {
+    rows.copy(this.#bytes, address, first * this.#row_bytes, (first + count) * this.#row_bytes);
   }
 
-  #write(address: number, rows: Float64Array, first: number, count: number): void {
-    const length = this.#row_bytes >> 3;
-    copyDoubles(rows, first * length, this.#doubles, address >> 3, count * length);
+  #write(address: number, rows: Buffer, first: number, count: number): void {
+    this.#bytes.copy(rows, first * this.#row_bytes, address, address + count * this.#row_bytes);
   }
 }

@@ -12,7 +12,7 @@ import { BITS } from "../common/costs.ts";
 import { Field, R, WEIGHT_MAX } from "../common/field.ts";
 import { type Address, plus } from "../common/generator.ts";
 import {
-  copyDoubles,
+  bufferOf,
   isBlank,
   isZero,
   LANES,
@@ -108,6 +108,7 @@ function createWorkspace() {
   const { doubles, routine } = instance;
   return {
     doubles,
+    bytes: bufferOf(doubles),
     left,
     right,
     one,
@@ -164,13 +165,18 @@ function addProducts(count: number): void {
 }
 
 /** Adds up the terms of one chunk of CHUNK_CONSTRAINTS consecutive constraints, and returns the rows with their sums. */
-function sumTerms(key: Groth16Key, witness: Uint32Array, terms: Uint32Array): Float64Array {
+function sumTerms(
+  witness: Uint32Array,
+  terms: Uint32Array,
+  domain: number,
+  isShifted: boolean,
+): Float64Array {
   const { doubles, left, right, chunk_rows } = quotientWorkspace();
-  const row_count = Math.min(CHUNK_ROWS, Math.ceil(key.header.domain / LANES));
+  const row_count = Math.min(CHUNK_ROWS, Math.ceil(domain / LANES));
   const values = doubles.subarray(chunk_rows / 8, (chunk_rows + row_count * SUMS * V) / 8);
   values.fill(0);
   weights.fill(0);
-  const constants = key.rows.is_shifted ? CONSTANTS : 0;
+  const constants = isShifted ? CONSTANTS : 0;
   let count = 0;
   for (let at = 0; at < terms.length; at += TERM_WORDS) {
     const signal = WORDS * (terms[at + SIGNAL] ?? 0);
@@ -208,22 +214,17 @@ function packRow(scalars: Uint32Array, row: number, vector: number, modulus: rea
   }
 }
 
-/** Evaluates A, B and C = A·B on the witness for one chunk of constraints, and stores them as the input of the later stages. */
-function evaluateChunk(
-  key: Groth16Key,
-  witness: Uint32Array,
-  matrix: Float64Array,
+/** Computes A, B and C = A·B from the sums of one chunk of constraints, and stores them as the input of the later stages. */
+function storeChunk(
+  values: Float64Array,
+  matrix: Buffer,
   { U, Q, side_b, sizes }: Quotient,
   chunk: number,
 ): void {
-  const { doubles, begin, multiply, left, unscale, modulus, chunk_rows } = quotientWorkspace();
-  const terms = termsOfChunk(new Uint32Array(key.terms), chunk);
-  // The buffers start as zeros, which is right for the rows that only pad the domain.
-  if (terms.length === 0) return;
-  const values = sumTerms(key, witness, terms);
-  const on_domain = key.bases.U !== undefined;
+  const { doubles, bytes, begin, multiply, left, unscale, modulus, chunk_rows } = quotientWorkspace();
+  const on_domain = U.length > 0;
   // With derived points, the FFT doesn't need C, so we omit it from the end of each row.
-  const row_doubles = ROW_BYTES[on_domain ? "derivative" : "coset"] >> 3;
+  const rowBytes = ROW_BYTES[on_domain ? "derivative" : "coset"];
   let [nonzero_rows, product_bits] = [0, 0];
   for (let i = 0; i < values.length / ((SUMS * V) / 8); i++) {
     const [a, row] = [chunk_rows + i * SUMS * V, chunk * CHUNK_ROWS + i];
@@ -232,7 +233,7 @@ function evaluateChunk(
     if (on_domain) multiply(left, a, unscale);
     begin(a);
     for (let lane = 0; lane < LANES; lane++) product_bits += bitsAt(doubles, laneAt(a + 2 * V, lane));
-    copyDoubles(matrix, row * row_doubles, doubles, a >> 3, row_doubles);
+    bytes.copy(matrix, row * rowBytes, a, a + rowBytes);
     if (!on_domain) continue;
     packRow(U, row, left, modulus);
     packRow(side_b, row, a + V, modulus);
@@ -280,6 +281,14 @@ export function quotientStages(
   const { doubles, left, right, end, endOnDomain, modulus, coset, derivative } = quotientWorkspace();
   const { domain } = key.header;
   const { H, U, side_b } = quotient;
+  const rows = bufferOf(matrix);
+  // The hot loops don't receive the key. V8 frees its hidden class after each proof, and would have to optimize them again.
+  function evaluateChunk(chunk: number): void {
+    const terms = termsOfChunk(new Uint32Array(key.terms), chunk);
+    // The buffers start as zeros, which is right for the rows that only pad the domain.
+    if (terms.length > 0)
+      storeChunk(sumTerms(witness, terms, domain, key.rows.is_shifted), rows, quotient, chunk);
+  }
   function finishOnCoset(address: number, row: number): void {
     end(address);
     packRow(H, row, address, modulus);
@@ -295,9 +304,9 @@ export function quotientStages(
     packRow(U.fill(0, first, first + WORDS * LANES), row, address, modulus);
   }
   return [
-    { parts: chunksOf(domain), run: (chunk) => evaluateChunk(key, witness, matrix, quotient, chunk) },
+    { parts: chunksOf(domain), run: evaluateChunk },
     ...(key.bases.U === undefined
-      ? coset.stages(matrix, domain, finishOnCoset)
-      : derivative.stages(matrix, domain, finishOnDomain)),
+      ? coset.stages(rows, domain, finishOnCoset)
+      : derivative.stages(rows, domain, finishOnDomain)),
   ];
 }
