@@ -19,7 +19,7 @@ export function startPool(
   checkout = new URL("..", import.meta.url),
   variables: NodeJS.ProcessEnv = {},
 ): Pool {
-  const program = fileURLToPath(new URL("cli/main.ts", checkout));
+  const program = fileURLToPath(new URL("cli/troika.js", checkout));
   const pool = endsWithUs(
     spawn(process.execPath, [program, "pool"], {
       env: {

@@ -7,6 +7,7 @@
 // buffers.
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
+import { compileCacheOptions } from "../../machine/compile-cache.ts";
 import type { Help } from "../common/help.ts";
 import type { Bases } from "../common/msm.ts";
 import { abandon, hasUnclaimedParts, isFinished } from "../common/stages.ts";
@@ -72,7 +73,10 @@ export function helpThrough({ port, cores, running }: HelpLink): Help<Work> {
  */
 export function startHelper(): Worker | undefined {
   try {
-    return new Worker(new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")));
+    return new Worker(
+      new URL(import.meta.url.replace(/helpers(?=\.[jt]s$)/, "helper")),
+      compileCacheOptions(),
+    );
   } catch {
     return undefined;
   }

@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { Piscina } from "piscina";
 import { usableCores } from "../../../process/cgroup.ts";
+import { compileCacheOptions } from "../../machine/compile-cache.ts";
 import { Helpers } from "../built-in/helpers.ts";
 import type { LoadedKey } from "../built-in/protocols.ts";
 import { enableAvx2 } from "../common/avx2.ts";
@@ -33,6 +34,7 @@ export interface BuiltInOptions extends DispatchOptions {
 function startGroup(size: number) {
   const pool = new Piscina<ThreadOrder, ThreadAnswer>({
     filename: fileURLToPath(import.meta.url.replace(/dispatch\/threads(?=\.[jt]s$)/, "thread/main")),
+    ...compileCacheOptions(),
     minThreads: size,
     maxThreads: size,
     concurrentTasksPerWorker: 1,

@@ -1,4 +1,5 @@
 import { Worker } from "node:worker_threads";
+import { compileCacheOptions } from "../../machine/compile-cache.ts";
 import type { RecompilerResponse } from "./thread.ts";
 
 /**
@@ -11,7 +12,7 @@ export async function recompileInBackground(
 ): Promise<RecompilerResponse | undefined> {
   signal.throwIfAborted();
   const entry = new URL(import.meta.url.replace(/background(?=\.[jt]s$)/, "thread"));
-  const worker = new Worker(entry, { workerData: wasm }).on("error", () => {});
+  const worker = new Worker(entry, { workerData: wasm, ...compileCacheOptions() }).on("error", () => {});
   let response: RecompilerResponse | undefined;
   worker.once("message", (message: RecompilerResponse) => {
     response = message;
