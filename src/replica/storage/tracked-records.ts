@@ -2,7 +2,14 @@
  * A record store that remembers the errors it throws. They propagate through the state machine, and we need
  * to distinguish them from the state machine's own errors.
  */
-import type { RecordTypes, Table } from "../../state-machine/record-store.ts";
+import type {
+  ArrivalPlace,
+  FoundTask,
+  OrderedTable,
+  RecordTypes,
+  Table,
+  TaskSearch,
+} from "../../state-machine/record-store.ts";
 import { RecordStore } from "./record-store.ts";
 
 export class TrackedRecords extends RecordStore {
@@ -30,6 +37,36 @@ export class TrackedRecords extends RecordStore {
 
   override delete(table: Table, key: string): void {
     this.#tracked(() => super.delete(table, key));
+  }
+
+  override keys(table: OrderedTable, after: string, limit: number): readonly string[] {
+    return this.#tracked(() => super.keys(table, after, limit));
+  }
+
+  override arrivals(after: number, limit: number): readonly ArrivalPlace[] {
+    return this.#tracked(() => super.arrivals(after, limit));
+  }
+
+  override live<T extends Table>(table: T): Iterable<readonly [key: string, record: RecordTypes[T]]> {
+    return this.#trackedIteration(super.live(table));
+  }
+
+  /** This also covers `newestTasks`, which does all of its reading here. */
+  override findTasks<Ref extends { readonly task_id: string }>(
+    refs: Iterable<Ref>,
+    search?: TaskSearch<Ref>,
+  ): Iterable<FoundTask<Ref>> {
+    return this.#trackedIteration(super.findTasks(refs, search));
+  }
+
+  /** Tracks a generator, which reads from storage only while it is being iterated. */
+  *#trackedIteration<Item>(items: Iterable<Item>): Iterable<Item> {
+    try {
+      yield* items;
+    } catch (error) {
+      if (error instanceof Error) this.#errors.add(error);
+      throw error;
+    }
   }
 
   #tracked<Result>(access: () => Result): Result {

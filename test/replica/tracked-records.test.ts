@@ -1,0 +1,30 @@
+/** A replica that mistook its own storage error for the state machine's would skip the entry and diverge. */
+import { expect, test } from "vitest";
+import { TrackedRecords } from "../../src/replica/storage/tracked-records.ts";
+import { Disk, storageOn } from "./platform.ts";
+
+const TASKS = [{ task_id: "a" }];
+
+test.each<[string, (records: TrackedRecords) => unknown]>([
+  ["get", (records) => records.get("operations", "a")],
+  ["keys", (records) => records.keys("files", "", 1)],
+  ["findTasks", (records) => [...records.findTasks(TASKS)]],
+])("an SQL error in %s is attributed to the store", (_, read) => {
+  const { sql } = storageOn(new Disk());
+  const records = new TrackedRecords(sql, 0);
+  const error = new Error("disk I/O error");
+  sql.exec = () => {
+    throw error;
+  };
+  expect(() => read(records)).toThrow(error);
+  expect(records.threw(error)).toBe(true);
+});
+
+test("an error in the body of a loop over records isn't attributed to the store", () => {
+  const records = new TrackedRecords(storageOn(new Disk()).sql, 0);
+  const error = new Error("a bug in the state machine");
+  expect(() => {
+    for (const _ of records.findTasks(TASKS)) throw error;
+  }).toThrow(error);
+  expect(records.threw(error)).toBe(false);
+});
