@@ -157,6 +157,10 @@ const leaseOffer = z
       .describe(
         "Fingerprints of the native witness calculators that have led to accepted proofs for this circuit.",
       ),
+    proved_before: z
+      .boolean()
+      .optional()
+      .describe("True if the cluster has accepted a proof for this registered circuit."),
     ...startAdvice,
     max_runtime_ms: z.int().optional(),
   })

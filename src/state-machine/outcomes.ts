@@ -45,6 +45,8 @@ export interface LeaseGrant extends StartAdvice {
    * the leader.
    */
   readonly calculators?: readonly string[];
+  /** Whether this registered circuit has had an accepted proof. Added along with `calculators`. */
+  readonly proved_before?: boolean;
   readonly max_runtime_ms?: number;
 }
 

@@ -162,3 +162,26 @@ test("circuits add --try rejects URLs that fetch can download but a pool can't",
   onTestFinished(() => void vi.stubEnv("TROIKA_TOKEN", undefined));
   expect((await tryUrl("/1")).output).toContain("private address");
 });
+
+test("an old wasm doesn't fail the tasks of a circuit that an absent worker has proved", async () => {
+  const { circuits, tasks, workers } = cluster.client;
+  await add("bypassed", mul2.wasm, mul.zkey);
+  const input = { p: 11, s: 3 };
+  const { proof, public_inputs } = await finished("mul", { input });
+  const worker = { worker_id: "absent", boot_id: "boot", labels: { prover: "absent" } };
+  await workers.register({ ...worker, max_concurrent_tasks: 1, circuits: [await circuits.get("bypassed")] });
+  await tasks.submit("bypassed", { input, requires: worker.labels });
+  const [lease] = await workers.pull("absent", { boot_id: "boot", max: 1, wait: 10 });
+  await workers.complete(lease?.lease_id ?? "", {
+    worker_id: "absent",
+    proof,
+    public_inputs: public_inputs as string[],
+  });
+  await workers.remove("absent");
+
+  const { task_id } = await tasks.submit("bypassed", { input: { p: 11, s: 4 } });
+  const secondError = async () => (await tasks.attempts(task_id)).items[1]?.error;
+  await expect.poll(secondError, { timeout: 100_000, interval: 500 }).toBeDefined();
+  expect(await secondError()).toMatch(/^input-unconfirmed: .*proved before/);
+  await tasks.cancel(task_id);
+});

@@ -35,6 +35,8 @@ export interface ProofJob {
   readonly attempt?: number;
   /** The fingerprints of the witness commands that have contributed to an accepted proof of this circuit. */
   readonly calculators?: readonly string[] | undefined;
+  /** Whether the cluster has accepted a proof for this circuit. */
+  readonly proved_before?: boolean | undefined;
   readonly max_runtime_ms?: number | undefined;
 }
 

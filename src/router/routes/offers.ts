@@ -57,6 +57,7 @@ function renderOffer(grant: LeaseGrant, lease_ms: number): LeaseOffer {
       context: grant.context,
       max_runtime_ms,
       calculators: grant.calculators && [...grant.calculators],
+      proved_before: grant.proved_before,
       ahead_of: grant.ahead_of,
       halted: grant.halted,
     }),

@@ -44,8 +44,11 @@ export class LeaseQueries {
 
   advised(grants: readonly LeaseGrant[]): readonly LeaseGrant[] {
     return advised(this.#state, grants).map((grant) => {
-      const { calculators } = this.#state.circuits.get(grant.circuit) ?? {};
-      return calculators === undefined ? grant : { ...grant, calculators };
+      const circuit = this.#state.circuits.get(grant.circuit);
+      if (circuit === undefined) return grant;
+      const { calculators } = circuit;
+      const hasProof = this.#state.runMs(grant.circuit) !== undefined;
+      return { ...grant, ...(calculators && { calculators }), ...(hasProof && { proved_before: true }) };
     });
   }
 

@@ -130,6 +130,13 @@ export function diagnosingProver(
     }
     const fingerprint = await ruleOutMachine(attempt, result.fingerprint);
     const files = `the wasm and zkey of ${job.circuit}`;
+    // The earlier proofs may have come from a worker that doesn't use the wasm and is only restarting.
+    if (job.proved_before && pairs.get(pair) !== "proved")
+      throw new ProverError(
+        "input-unconfirmed",
+        `${files} don't seem to match. The circuit has been proved before, so the task is waiting for a worker that can prove it`,
+        { fault: "machine" },
+      );
     if (!(await confirms({ ...job, fingerprint, wasm: isKnown() ? "mismatched" : "suspect" }, signal)))
       throw unconfirmed(`${files} don't seem to match`);
     if (!pairs.has(pair)) pairs.set(pair, "mismatched");
