@@ -47,7 +47,7 @@ async function pausedOrder(preimage: readonly string[]) {
   return { task_id, workflow, read };
 }
 
-test("an order outlasts several steps and an outage, and ends with a valid proof", async () => {
+test("an order survives several steps and an outage, and produces a valid proof", async () => {
   const { task_id, workflow, read } = await pausedOrder(["17", "23"]);
   expect(await workflow?.waitForStepResult({ name: "wait 1" })).toMatchObject({ status: "pending" });
   await cluster.stop("coordinator-1");
@@ -62,13 +62,13 @@ test("an order outlasts several steps and an outage, and ends with a valid proof
   });
 });
 
-test("an order whose task is cancelled ends with that reason", async () => {
+test("an order reports that its task was canceled", async () => {
   const { task_id, read } = await pausedOrder(["1", "2"]);
   await cluster.client.tasks.cancel(task_id);
   await expect.poll(read).toMatchObject({ status: "errored", error: expect.stringContaining("cancelled") });
 });
 
-test("a wrong input and an unknown order are the caller's errors", async () => {
+test("invalid input and unknown orders return client errors", async () => {
   for (const body of ["{", '{"preimage":"17"}']) expect([400, 422]).toContain((await post(body)).status);
   expect((await worker.fetch("/proofs/unknown")).status).toBe(404);
 });

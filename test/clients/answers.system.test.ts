@@ -81,13 +81,17 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(existsSync(path)).toBe(false);
     });
 
-    each(ALL, "the other addresses are tried, and the one that is Troika's is kept", async (client) => {
-      client.relays.fail(({ relay }) => [FINAL[0]?.[0], LOGIN_PAGE][relay]);
-      const id = await client.submit();
-      await client.run({ do: "cancel", id });
-      expect((await cluster.client.tasks.get(id)).status).toBe("cancelled");
-      expect(client.relays.saw(/^POST/).map(({ relay }) => relay)).toEqual([0, 1, 2, 2]);
-    });
+    each(
+      ALL,
+      "the client fails over to an address that serves Troika, and keeps using it",
+      async (client) => {
+        client.relays.fail(({ relay }) => [FINAL[0]?.[0], LOGIN_PAGE][relay]);
+        const id = await client.submit();
+        await client.run({ do: "cancel", id });
+        expect((await cluster.client.tasks.get(id)).status).toBe("cancelled");
+        expect(client.relays.saw(/^POST/).map(({ relay }) => relay)).toEqual([0, 1, 2, 2]);
+      },
+    );
 
     each(ALL, "an empty 200 does not count as a stored part", async ({ relays, ask }) => {
       relays.fail(({ line }) => (PART.test(line) ? { status: 200 } : undefined));
@@ -115,7 +119,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(
       ALL,
-      "a page that repeats the request's headers does not put the token into the error",
+      "a page that echoes request headers doesn't leak the token into the error",
       async ({ relays, ask }) => {
         relays.fail(({ headers }) => ({ status: 400, body: `bad header: ${headers.authorization}` }));
         const { error } = await ask({ do: "list", filter: {} });
@@ -124,7 +128,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(OTHERS, "`call` accepts Troika's answers that have no request_id", async ({ run }) => {
+    each(OTHERS, "`call` accepts Troika responses without a request_id", async ({ run }) => {
       expect(await run({ do: "call", method: "GET", path: "/status" })).toMatchObject({ is_leader: true });
     });
   });
@@ -150,7 +154,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(ALL, "a proxy's Retry-After counts with 429 and 503", async ({ relays, submit }) => {
+    each(ALL, "a proxy's Retry-After is honored for 429 and 503", async ({ relays, submit }) => {
       for (const status of [429, 503]) {
         relays.fail(inTurn(SUBMISSION, ...Array(3).fill({ status, headers: { "retry-after": "1" } })));
         await submit();

@@ -126,7 +126,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     }
   });
 
-  each(ALL, "is refused for another curve", async ({ ask }) => {
+  each(ALL, "is rejected for curves other than BN254", async ({ ask }) => {
     const { error } = await ask({ do: "calldata", id: idOf("groth16 on bls12381") });
     expect(error).toMatchObject({ code: "invalid-request", message: expect.stringContaining("BN254") });
   });
@@ -137,7 +137,7 @@ describe.skipIf(!hasToolchains)("calldata", () => {
     });
   });
 
-  each(ALL, "is never made of another server's answer, or of a cut one", async ({ relays, ask }) => {
+  each(ALL, "is never built from a truncated or non-Troika response", async ({ relays, ask }) => {
     const cut: Fault = ({ body }) => ({ status: 200, body: body.subarray(0, body.lastIndexOf(",[")) });
     for (const fault of [cut, ...FINAL.map(([reply]) => reply)]) {
       relays.fail(({ line }) => (line.includes("file=calldata") ? fault : undefined));

@@ -34,17 +34,21 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   useCluster({ replicas: 3, pool: true });
 
   describe("requests", () => {
-    each(ALL, "a closed address is passed, and the one that answers is kept", async ({ relays, submit }) => {
-      relays.close(0);
-      relays.fail(inTurn(SUBMISSION, BAD_GATEWAY));
-      await submit();
-      await submit();
-      expect(relays.saw(SUBMISSION).map(({ relay }) => relay)).toEqual([1, 2, 2]);
-    });
+    each(
+      ALL,
+      "the client skips a closed address, and keeps using the one that responds",
+      async ({ relays, submit }) => {
+        relays.close(0);
+        relays.fail(inTurn(SUBMISSION, BAD_GATEWAY));
+        await submit();
+        await submit();
+        expect(relays.saw(SUBMISSION).map(({ relay }) => relay)).toEqual([1, 2, 2]);
+      },
+    );
 
     each(
       ALL,
-      "a submission whose answers are lost keeps its key, and makes one task",
+      "retries after lost responses reuse the idempotency key, and create one task",
       async ({ relays, submit }) => {
         relays.fail(
           inTurn(SUBMISSION, "lose-answer", "cut-answer", BAD_GATEWAY, { status: 499 }, "lose-answer"),
@@ -57,7 +61,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(ALL, "Retry-After is waited for, also before other addresses", async ({ relays, submit }) => {
+    each(ALL, "Retry-After is honored, even before trying other addresses", async ({ relays, submit }) => {
       relays.fail(inTurn(SUBMISSION, problem(429, "rate-limited", { "retry-after": "1" })));
       await submit();
       const [first = 0, second = 0] = relays.saw(SUBMISSION).map(({ at }) => at);
@@ -66,7 +70,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(
       ALL,
-      "a refusal has the cluster's code and message, and is not repeated",
+      "a rejection includes the cluster's code and message, and isn't retried",
       async ({ relays, ask }) => {
         const { error } = await ask({ do: "submit", circuit: "no such/circuit?", request: {} });
         expect(error).toMatchObject({ code: "circuit-unknown", retryable: false });
@@ -77,7 +81,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
 
     each(
       ALL,
-      "a host that falls silent holds up neither a wait nor an upload",
+      "an unresponsive host doesn't block a wait or an upload",
       async ({ relays, submit, run, ask }) => {
         const id = await submit();
         let silent = 0;
@@ -155,7 +159,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(OTHERS, "a redirect or a login page is not taken for an answer", async ({ relays, ask }) => {
+    each(OTHERS, "a redirect or a login page isn't treated as success", async ({ relays, ask }) => {
       for (const reply of [
         { status: 307, headers: { location: `${relays.urls[0]}/login` } },
         { ...BAD_GATEWAY, status: 200 },
@@ -324,7 +328,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect((await cluster.client.tasks.get(answers[9]?.value ?? "")).name).toBe("item 9");
     });
 
-    each(OTHERS, "an item without a definite answer is submitted again", async ({ run, relays }) => {
+    each(OTHERS, "an item with a retryable error is resubmitted", async ({ run, relays }) => {
       const undecided = { index: 1, problem: JSON.parse(String(problem(503, "no-leader").body)) };
       relays.fail(
         inTurn(SUBMISSION, ({ body }) => ({
@@ -342,7 +346,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   });
 
   describe("files", () => {
-    each(ALL, "cut uploads and downloads go on", async ({ run, relays }) => {
+    each(ALL, "interrupted uploads and downloads resume", async ({ run, relays }) => {
       const content = randomBytes(5.5 * PART_BYTES);
       relays.fail(inTurn(PART, "cut-request", "lose-answer", ...Array(14).fill(BAD_GATEWAY), "cut-request"));
       const file = await run<StoredFile>({ do: "upload", path: written(content) });
@@ -380,7 +384,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect([readdirSync(dirname(path)), readFileSync(path, "utf8")]).toEqual([["result"], "old"]);
     });
 
-    each(ALL, "an empty file goes up and down", async ({ run }) => {
+    each(ALL, "an empty file can be uploaded and downloaded", async ({ run }) => {
       const path = newPath();
       await run({ do: "download", file: await run<StoredFile>({ do: "upload", path: written("") }), path });
       expect(readFileSync(path, "utf8")).toBe("");
@@ -402,27 +406,21 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(ALL, "a refused submission leaves no hold", async ({ ask }) => {
+    each(ALL, "a rejected submission releases its file holds", async ({ ask }) => {
       const content = randomBytes(10);
       const request = { files: { trace: written(content) } };
       expect((await ask({ do: "submit", circuit: "unknown", request })).error?.code).toBe("circuit-unknown");
       expect(await storedFileWith(content)).toMatchObject({ holds: 0 });
     });
 
-    each(
-      OTHERS,
-      "neither does a missing file, or the same bytes under two names",
-      async ({ ask, submit }) => {
-        const [first, twice] = [randomBytes(10), randomBytes(10)];
-        const requests = [{ files: { a: written(first) } }, { files: { a: newPath("absent.bin") } }];
-        expect((await ask({ do: "batch", circuit: "idle", requests })).error?.message).toContain(
-          "absent.bin",
-        );
-        expect(await storedFileWith(first)).toMatchObject({ holds: 0, task_count: 0 });
-        await submit({ files: { a: written(twice), b: written(twice) } });
-        expect(await storedFileWith(twice)).toMatchObject({ holds: 0, task_count: 1 });
-      },
-    );
+    each(OTHERS, "missing and duplicate files don't leak holds", async ({ ask, submit }) => {
+      const [first, twice] = [randomBytes(10), randomBytes(10)];
+      const requests = [{ files: { a: written(first) } }, { files: { a: newPath("absent.bin") } }];
+      expect((await ask({ do: "batch", circuit: "idle", requests })).error?.message).toContain("absent.bin");
+      expect(await storedFileWith(first)).toMatchObject({ holds: 0, task_count: 0 });
+      await submit({ files: { a: written(twice), b: written(twice) } });
+      expect(await storedFileWith(twice)).toMatchObject({ holds: 0, task_count: 1 });
+    });
   });
 
   describe.for(HELPERS)("the job helper for %s", (circuit) => {

@@ -52,19 +52,27 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(ALL, "reports missing tasks, and asks about thousands in few requests", async ({ relays, run }) => {
-      const ids = Array.from({ length: 6_000 }, () => randomUUID());
-      // The cluster reports only 500 missing tasks at a time, so the relay adds the rest.
-      relays.fail((seen) => (reply) => {
-        const { task_ids } = JSON.parse(String(seen.body));
-        const body = JSON.stringify({ ...JSON.parse(String(reply.body)), not_found: task_ids, more: false });
-        return { status: reply.status, headers: { "content-type": "application/json" }, body };
-      });
-      const ended = await run<Ended>({ do: "wait_many", ids, later: [] });
-      expect(ended.map(({ id }) => id).sort()).toEqual(ids.toSorted());
-      expect(new Set(ended.map(({ status }) => status))).toEqual(new Set(["not-found"]));
-      expect(relays.saw(WAIT).length).toBeLessThan(60);
-    });
+    each(
+      ALL,
+      "reports missing tasks, and batches thousands of IDs into a few requests",
+      async ({ relays, run }) => {
+        const ids = Array.from({ length: 6_000 }, () => randomUUID());
+        // The cluster reports only 500 missing tasks at a time, so the relay adds the rest.
+        relays.fail((seen) => (reply) => {
+          const { task_ids } = JSON.parse(String(seen.body));
+          const body = JSON.stringify({
+            ...JSON.parse(String(reply.body)),
+            not_found: task_ids,
+            more: false,
+          });
+          return { status: reply.status, headers: { "content-type": "application/json" }, body };
+        });
+        const ended = await run<Ended>({ do: "wait_many", ids, later: [] });
+        expect(ended.map(({ id }) => id).sort()).toEqual(ids.toSorted());
+        expect(new Set(ended.map(({ status }) => status))).toEqual(new Set(["not-found"]));
+        expect(relays.saw(WAIT).length).toBeLessThan(60);
+      },
+    );
 
     each(ALL, "works with a release that lacks the route", async ({ relays, run }) => {
       const [id, missing] = [await idleTask(), randomUUID()];
@@ -82,7 +90,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   });
 
   describe("a list", () => {
-    each(ALL, "follows all pages, also an empty one", async ({ relays, run }) => {
+    each(ALL, "follows all pages, including empty ones", async ({ relays, run }) => {
       const tags = [`a&b+c ${randomUUID()}`];
       const ids = [await idleTask({ tags }), await idleTask({ tags }), await idleTask({ tags })];
       const filter = { tag: tags[0] ?? "", circuit: "idle", limit: 1 };
@@ -120,7 +128,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   });
 
   describe("a task", () => {
-    each(ALL, "is deleted, also if the answer is lost", async ({ relays, submit, run, ask }) => {
+    each(ALL, "is deleted even if the response is lost", async ({ relays, submit, run, ask }) => {
       const id = await submit();
       expect((await ask({ do: "delete", id })).error?.code).toBe("task-conflict");
       await run({ do: "cancel", id });
@@ -133,20 +141,16 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect((await ask({ do: "delete", id })).error?.code).toBe("task-not-found");
     });
 
-    each(
-      ALL,
-      "with an empty id is an error at once, and never the list of all tasks",
-      async ({ relays, ask }) => {
-        for (const id of ["", ".", ".."]) {
-          for (const operation of [
-            { do: "wait", id, timeout_ms: 600_000, path: "" },
-            { do: "delete", id },
-          ] as const)
-            expect((await ask(operation)).error).toMatchObject({ retryable: false });
-        }
-        expect(relays.saw(/./).filter(({ status = 0 }) => status < 300)).toEqual([]);
-      },
-    );
+    each(ALL, "with an empty ID fails immediately instead of listing all tasks", async ({ relays, ask }) => {
+      for (const id of ["", ".", ".."]) {
+        for (const operation of [
+          { do: "wait", id, timeout_ms: 600_000, path: "" },
+          { do: "delete", id },
+        ] as const)
+          expect((await ask(operation)).error).toMatchObject({ retryable: false });
+      }
+      expect(relays.saw(/./).filter(({ status = 0 }) => status < 300)).toEqual([]);
+    });
 
     test.concurrent.for(ALL)(
       "%s: that has finished is found by a wait with a timeout of zero or of ten years",
@@ -160,7 +164,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(ALL, "tells whether it existed before", async ({ relays, run }) => {
+    each(ALL, "reports whether the task already existed", async ({ relays, run }) => {
       const submission = { do: "submit_new", circuit: "idle", request: { input: unique() } } as const;
       relays.fail(inTurn(/^POST/, "lose-answer"));
       const first = await run<{ id: string }>(submission);
@@ -170,7 +174,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       ]);
     });
 
-    each(ALL, "that is refused names all its invalid fields", async ({ ask }) => {
+    each(ALL, "that is rejected lists all its invalid fields", async ({ ask }) => {
       const request = { input: unique(), priority: 101, max_attempts: 101 };
       const alone = await ask({ do: "submit", circuit: "idle", request });
       const { value: [item] = [] } = await ask<Answer[]>({
@@ -185,23 +189,19 @@ describe.skipIf(!hasToolchains)("the clients", () => {
     });
   });
 
-  each(
-    ALL,
-    "files come from memory and results go there, with a check of the hash",
-    async ({ run, ask, relays }) => {
-      const content = randomBytes(2.5 * PART_BYTES);
-      const hex = content.toString("hex");
-      expect(await run({ do: "upload_bytes", hex })).toMatchObject({
-        sha256: sha256(content),
-        bytes: content.length,
-      });
-      const id = await run({ do: "submit_bytes", circuit: "echo", files: { trace: hex } });
-      expect((await cluster.client.tasks.wait(id, { timeout_ms: 100_000 })).status).toBe("completed");
-      relays.fail(inTurn(DOWNLOAD, "cut-answer"));
-      const result = Buffer.from(await run({ do: "read", id }), "hex");
-      expect(sha256(result)).toBe(sha256(Buffer.concat([Buffer.from("{}"), content])));
-      relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
-      expect((await ask({ do: "read", id })).error?.code).toBe("hash-mismatch");
-    },
-  );
+  each(ALL, "upload from and download to memory, and verify the hash", async ({ run, ask, relays }) => {
+    const content = randomBytes(2.5 * PART_BYTES);
+    const hex = content.toString("hex");
+    expect(await run({ do: "upload_bytes", hex })).toMatchObject({
+      sha256: sha256(content),
+      bytes: content.length,
+    });
+    const id = await run({ do: "submit_bytes", circuit: "echo", files: { trace: hex } });
+    expect((await cluster.client.tasks.wait(id, { timeout_ms: 100_000 })).status).toBe("completed");
+    relays.fail(inTurn(DOWNLOAD, "cut-answer"));
+    const result = Buffer.from(await run({ do: "read", id }), "hex");
+    expect(sha256(result)).toBe(sha256(Buffer.concat([Buffer.from("{}"), content])));
+    relays.fail(inTurn(DOWNLOAD, (reply) => ({ ...reply, body: reply.body.reverse() })));
+    expect((await ask({ do: "read", id })).error?.code).toBe("hash-mismatch");
+  });
 });

@@ -41,7 +41,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   describe("a transfer", () => {
     each(
       ALL,
-      "is retried if it stalls, although its host answers other requests",
+      "is retried if it stalls while its host still responds to other requests",
       async ({ run, relays }) => {
         await run({ do: "stall_after", ms: STALL_MS });
         const [content, path] = [randomBytes(PART_BYTES), newPath()];
@@ -58,7 +58,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       },
     );
 
-    each(ALL, "is refused by its size alone if the file is too large", async ({ ask, relays }) => {
+    each(ALL, "of an oversized file is rejected before any request", async ({ ask, relays }) => {
       const path = written(Buffer.alloc(0));
       truncateSync(path, FILE_BYTES_MAX + 1);
       const message = expect.stringContaining(`limit of ${FILE_BYTES_MAX} bytes`);
@@ -69,7 +69,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(relays.saw(/POST/)).toEqual([]);
     });
 
-    each(ALL, "continues while it is only slow", async ({ run, relays }) => {
+    each(ALL, "isn't aborted while it makes slow progress", async ({ run, relays }) => {
       await run({ do: "stall_after", ms: PATIENT_STALL_MS });
       const [content, path] = [randomBytes(PART_BYTES), newPath()];
       const file = await run<StoredFile>({ do: "upload", path: written(content) });
@@ -83,7 +83,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
   describe("a download", () => {
     each(
       ALL,
-      "through a proxy that drops Range is whole, or fails with that reason",
+      "through a proxy that drops the Range header completes, or explains why it failed",
       async ({ run, ask, relays }) => {
         const [content, path] = [randomBytes(2 * PART_BYTES), newPath()];
         const file = await run<StoredFile>({ do: "upload", path: written(content) });
@@ -151,7 +151,7 @@ describe.skipIf(!hasToolchains)("the clients", () => {
       expect(statSync(old).mode & 0o777).toBe(0o640);
     });
 
-    each(ALL, "to a pipe goes into it, unless it is damaged", async ({ run, ask, relays }) => {
+    each(ALL, "is written to a pipe only after its hash is verified", async ({ run, ask, relays }) => {
       const content = randomBytes(3 * PART_BYTES);
       const file = await run<StoredFile>({ do: "upload", path: written(content) });
       const path = newPath("pipe");

@@ -46,7 +46,7 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     expect(await run({ do: "wait_many", ids: [id], later: [] })).toEqual([{ id, status: "cancelled" }]);
   });
 
-  each(ALL, "reports the new end of a task that was retried and added again", async ({ relays, run }) => {
+  each(ALL, "reports the new outcome of a task that was retried and added again", async ({ relays, run }) => {
     const { tasks } = cluster.client;
     const { task_id: id } = await tasks.submit("echo", { input: { n: randomUUID() }, delay_ms: 3_600_000 });
     await tasks.cancel(id);
@@ -127,7 +127,7 @@ describe.skipIf(!hasToolchains)("a wait", () => {
       expect(probes.length).toBeLessThanOrEqual(one_in_two_seconds);
   });
 
-  each(ALL, "does not ask a silent host again after its timeout", async ({ relays, ask }) => {
+  each(ALL, "doesn't retry an unresponsive host after timing out", async ({ relays, ask }) => {
     const id = await idleTask();
     relays.fail(() => "silence");
     relays.close(1);
@@ -154,7 +154,7 @@ describe.skipIf(!hasToolchains)("a wait", () => {
     expect(await look([open, id])).toEqual([{ id, status: "cancelled" }, "timeout"]);
   });
 
-  each(PYTHON, "for many tasks ends at its timeout on a silent host", async ({ relays, run }) => {
+  each(PYTHON, "for many tasks honors its timeout on an unresponsive host", async ({ relays, run }) => {
     const ids = [await idleTask()];
     relays.fail(() => "silence");
     expect(await run({ do: "wait_many", ids, later: [], timeout_ms: 200 })).toEqual(["timeout"]);

@@ -84,7 +84,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaNoLeader",
-    when: "one leads",
+    when: "there is one leader",
     series: {
       ...nodes(3),
       ...replicas("consensus_is_leader", 0, 1, 0),
@@ -93,13 +93,13 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaNoLeader",
-    when: "the only address does not answer: the others may work",
+    when: "the only scraped host is down, but the others may be up",
     series: {},
     without: "consensus_is_leader",
   },
   {
     alert: "TroikaMajorityUnreachable",
-    when: "two of three hosts do not answer",
+    when: "two of three hosts are down",
     series: {
       'up{job="troika",instance="a"}': [0],
       'up{job="troika",instance="b"}': [0],
@@ -128,7 +128,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaNoLeader",
-    when: "one that was just restarted sleeps alone",
+    when: "only a newly restarted replica is asleep",
     series: {
       ...nodes(3),
       ...replicas("consensus_is_leader", 0, 0, 0),
@@ -138,11 +138,15 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaTwoLeaders",
-    when: "two say that they lead",
+    when: "two replicas claim leadership",
     series: replicas("consensus_is_leader", 1, 1, 0),
     after_s: 30,
   },
-  { alert: "TroikaTwoLeaders", when: "one does", series: replicas("consensus_is_leader", 1, 0, 0) },
+  {
+    alert: "TroikaTwoLeaders",
+    when: "there is one leader",
+    series: replicas("consensus_is_leader", 1, 0, 0),
+  },
   {
     alert: "TroikaTwoLeaders",
     when: "each of three hosts returns the metrics of the leader",
@@ -157,28 +161,32 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaQuorumLost",
-    when: "each hears itself alone",
+    when: "every replica is isolated",
     series: { ...nodes(1), ...replicas("consensus_asleep", 0, 0, 0) },
     after_s: 10,
   },
   {
     alert: "TroikaQuorumLost",
-    when: "two of three hear each other",
+    when: "two of three replicas are connected",
     series: { ...nodes(2), ...replicas("consensus_asleep", 0, 0, 0) },
   },
   {
     alert: "TroikaQuorumLost",
-    when: "the group sleeps",
+    when: "the cluster is asleep",
     series: { ...nodes(1), ...replicas("consensus_asleep", 1, 1, 0) },
   },
   {
     alert: "TroikaPartition",
-    when: "one of them is cut off, another recovers",
+    when: "one replica is partitioned and another is recovering",
     series: replicas("consensus_partition_state", 2, 1, 0),
     after_s: 0,
     alerts: 2,
   },
-  { alert: "TroikaPartition", when: "none is", series: replicas("consensus_partition_state", 0, 0, 0) },
+  {
+    alert: "TroikaPartition",
+    when: "no replica is partitioned",
+    series: replicas("consensus_partition_state", 0, 0, 0),
+  },
   {
     alert: "TroikaPartitionLasts",
     when: "it lasts for a minute",
@@ -196,7 +204,7 @@ export const cases: readonly Case[] = [
     series: commits(2),
     after_s: 130,
   },
-  { alert: "TroikaCommitSlow", when: "one in two hundred does", series: commits(0.5) },
+  { alert: "TroikaCommitSlow", when: "0.5% of commits are slow", series: commits(0.5) },
   { alert: "TroikaOperationsFail", when: "1.1 % fail", series: operations(11), after_s: 310 },
   { alert: "TroikaOperationsFail", when: "0.9 % fail", series: operations(9) },
   {
@@ -221,7 +229,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaStateDiffers",
-    when: "a replica answers nothing since its start",
+    when: "a replica hasn't responded since it started",
     series: {
       ...replicas("troika_state_differences_total", 0, 0, 0),
       ...replicas("troika_state_differs", 0, 1, 0),
@@ -238,11 +246,15 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaReplicaFails",
-    when: "a replica fails again and again",
+    when: "a replica fails repeatedly",
     series: replicas("troika_replica_failed", 0, 1, 0),
     after_s: 0,
   },
-  { alert: "TroikaReplicaFails", when: "none does", series: replicas("troika_replica_failed", 0, 0, 0) },
+  {
+    alert: "TroikaReplicaFails",
+    when: "no replica fails",
+    series: replicas("troika_replica_failed", 0, 0, 0),
+  },
   { alert: "TroikaServerErrors", when: "1.1 % are 5xx", series: requests(11), after_s: 310 },
   { alert: "TroikaServerErrors", when: "0.9 % are 5xx", series: requests(9) },
   {
@@ -259,7 +271,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaOperationsFill",
-    when: "there is room for as much again",
+    when: "at least half of the capacity is free",
     series: operationSpace(255, 500_000),
   },
   {
@@ -284,7 +296,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaMemory",
-    when: "it takes 9 MiB, or a replica has no engine and says 0",
+    when: "the state takes 9 MiB, or a replica has no engine and reports 0",
     series: {
       ...replicas("coordinator_state_bytes", 9 * MIB, 9 * MIB, 0),
       ...replicas("coordinator_state_bytes_max", 20 * MIB, 20 * MIB, 0),
@@ -337,14 +349,22 @@ export const cases: readonly Case[] = [
     series: replicas("troika_file_store_up", 1, 1, 0),
     after_s: 30,
   },
-  { alert: "TroikaFileStoreDown", when: "all hosts can", series: replicas("troika_file_store_up", 1, 1, 1) },
+  {
+    alert: "TroikaFileStoreDown",
+    when: "all hosts can use their bucket",
+    series: replicas("troika_file_store_up", 1, 1, 1),
+  },
   {
     alert: "TroikaBackupLacksFiles",
-    when: "the last backup lacks a file",
+    when: "the last backup is missing a file",
     series: { troika_backup_lacking_files: [1] },
     after_s: 300,
   },
-  { alert: "TroikaBackupLacksFiles", when: "it is whole", series: { troika_backup_lacking_files: [0] } },
+  {
+    alert: "TroikaBackupLacksFiles",
+    when: "the backup is complete",
+    series: { troika_backup_lacking_files: [0] },
+  },
   ...[
     "troika_backup_completed_seconds",
     'kube_cronjob_status_last_successful_time{cronjob="troika-backup"}',
@@ -397,7 +417,7 @@ export const cases: readonly Case[] = [
     after_s: 300,
   },
   { alert: "TroikaNobodyProves", when: "a task waits for a busy prover", series: work(1, 1) },
-  { alert: "TroikaNobodyProves", when: "nothing waits", series: work(0, 0) },
+  { alert: "TroikaNobodyProves", when: "the queue is empty", series: work(0, 0) },
   {
     alert: "TroikaCircuitHasNoWorker",
     when: "only another circuit has workers",
@@ -445,11 +465,11 @@ export const cases: readonly Case[] = [
   })),
   {
     alert: "TroikaReplicaUnreachable",
-    when: "a replica does not answer",
+    when: "a replica does not respond",
     series: { 'up{job="troika"}': [0] },
     after_s: 60,
   },
-  { alert: "TroikaReplicaUnreachable", when: "all answer", series: { 'up{job="troika"}': [1] } },
+  { alert: "TroikaReplicaUnreachable", when: "all replicas respond", series: { 'up{job="troika"}': [1] } },
   {
     alert: "TroikaReplicaSilent",
     when: "one replica is cut off, and does not reach the others either",
@@ -464,7 +484,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaReplicaSilent",
-    when: "only one replica misses another",
+    when: "only one replica can't reach another",
     series: { ...nodes(3), 'troika_peer_silent{node="coordinator-1",peer="coordinator-2"}': [1] },
   },
   {
@@ -480,7 +500,7 @@ export const cases: readonly Case[] = [
   },
   {
     alert: "TroikaSettingDiffers",
-    when: "only one host runs a release that tells its settings",
+    when: "only one host runs a release that reports its settings",
     series: { 'troika_setting{node="coordinator-1",name="RETENTION_MS",value="1000"}': [1] },
   },
   {

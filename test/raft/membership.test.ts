@@ -201,11 +201,11 @@ describe("a membership change is rejected", () => {
   });
 
   test.each([
-    ["nothing is named", []],
-    ["it is no member", [remove("x")]],
-    ["it is no learner", [promote("b")]],
-    ["it is a member", [addLearner("b")]],
-    ["it is named twice", [promote("l"), remove("l")]],
+    ["the change is empty", []],
+    ["the node to remove isn't a member", [remove("x")]],
+    ["the node to promote isn't a learner", [promote("b")]],
+    ["the node to add is already a member", [addLearner("b")]],
+    ["a node is listed twice", [promote("l"), remove("l")]],
     ["no voter would be left", [remove("a"), remove("b"), remove("c")]],
     ["a replica has no name", [addLearner("")]],
   ])("when %s, with a reason", (_, changes) => {

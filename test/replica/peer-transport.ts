@@ -90,7 +90,7 @@ const OTHER = "coordinator-3";
 const LARGEST = "€".repeat(4 * 1_048_576);
 
 export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> = {
-  async "brings each request to the replica that it names"(caller) {
+  async "delivers each request to the target replica"(caller) {
     const answers = await Promise.all([
       caller.send({ do: "echo", text: "one" }, PEER),
       caller.send({ do: "echo", text: "two" }, OTHER),
@@ -98,12 +98,12 @@ export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> 
     assert.deepEqual(answers, [`${PEER}: one`, `${OTHER}: two`]);
   },
 
-  async "brings the largest request and its answer whole"(caller) {
+  async "delivers a maximum-size request and its response intact"(caller) {
     const answer = await caller.send({ do: "echo", text: LARGEST });
     assert.ok(answer === `${PEER}: ${LARGEST}`, `${answer.length} characters came back`);
   },
 
-  async "brings short answers as they are, with any characters"(caller) {
+  async "delivers short responses with arbitrary characters unchanged"(caller) {
     for (const text of ["", "two words ", "ü", "€ 😀", "line\nbreak\u0000", '{"a":[1]}']) {
       assert.equal(await caller.send({ do: "echo", text }), `${PEER}: ${text}`);
     }
@@ -120,7 +120,7 @@ export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> 
     );
   },
 
-  async "keeps the order of the calls to one replica, with any sizes"(caller) {
+  async "preserves the order of calls to one replica regardless of size"(caller) {
     const numbers = Array.from({ length: 50 }, (_, nth) => nth);
     await Promise.all(
       numbers.map((nth) => caller.send({ do: "note", nth, text: "x".repeat(nth % 5 === 0 ? 500_000 : 10) })),
@@ -128,23 +128,23 @@ export const CASES: Readonly<Record<string, (caller: Caller) => Promise<void>>> 
     assert.deepEqual(JSON.parse(await caller.send({ do: "tell" })), numbers);
   },
 
-  async "rejects if the other replica throws, and brings the next call"(caller) {
+  async "rejects if the other replica throws, and delivers the next call"(caller) {
     await assert.rejects(caller.send({ do: "throw" }));
     assert.equal(await caller.send({ do: "echo", text: "again" }), `${PEER}: again`);
   },
 
-  async "rejects if the other replica does not hear its peers, and brings the next call"(caller) {
+  async "rejects if the other replica is partitioned, and delivers the next call"(caller) {
     await assert.rejects(caller.send({ do: "ignore" }));
     assert.equal(await caller.send({ do: "echo", text: "again" }), `${PEER}: again`);
   },
 
-  async "reaches the next instance of a replica that has ended"(caller) {
+  async "reaches the new instance of a restarted replica"(caller) {
     await caller.send({ do: "note", nth: 1, text: "" });
     await assert.rejects(caller.send({ do: "end" }));
     assert.equal(await caller.send({ do: "tell" }), "[]");
   },
 
-  async "rejects in time if there is no answer, and brings other calls meanwhile and afterwards"(caller) {
+  async "times out if there is no response, without blocking concurrent or later calls"(caller) {
     const begun = Date.now();
     const late = caller.send({ do: "echo", text: "late", after_ms: 20_000 }, PEER, 300);
     const rejected = assert.rejects(late, /300 ms/);

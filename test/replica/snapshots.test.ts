@@ -143,14 +143,14 @@ test("a stalled snapshot download does not block writes by postponing checkpoint
 
 describe("a snapshot that was corrupted in transit", () => {
   const WAYS: readonly { readonly what: string; readonly garble: (text: string) => string }[] = [
-    { what: "a record with another text", garble: (text) => text.replace("yyyyyyyy", "yyyyzyyy") },
+    { what: "a record with altered contents", garble: (text) => text.replace("yyyyyyyy", "yyyyzyyy") },
     {
-      what: "a record under another key",
+      what: "a record under the wrong key",
       garble: (text) => text.replace('"records","events","1', '"records","events","7'),
     },
-    { what: "a live record with another text", garble: (text) => text.replace("content-7", "content-5") },
+    { what: "a live record with altered contents", garble: (text) => text.replace("content-7", "content-5") },
     {
-      what: "a place among the arrivals less",
+      what: "a missing arrival index entry",
       garble: (text) => text.replace(/\[\d+,\\"task-9\d\\"\],/, ""),
     },
   ];

@@ -11,7 +11,7 @@ incident("a bad rollout reaches five of ten machines", {
   bounds: { commands: 2_900 },
 });
 
-incident("an autoscaler starts one broken machine after the other", {
+incident("an autoscaler keeps starting broken machines", {
   machines: [
     ...many(50, (nth) => ({ from: nth * 5 * MINUTE, to: (nth + 1) * 5 * MINUTE, ...fault(0, NEVER) })),
     { from: 5 * HOUR },
@@ -26,7 +26,7 @@ incident("a shared disk fails under ten busy machines", {
   bounds: { commands: 11_400 },
 });
 
-incident("five of ten machines break after good work", {
+incident("five of ten previously healthy machines break", {
   machines: many(10, (nth) => ({
     from: 100 * nth,
     ...(nth % 2 === 1 && fault(10 * SECOND, NEVER, "unknown", 0.3)),

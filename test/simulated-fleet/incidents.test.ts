@@ -13,31 +13,31 @@ const LARGE_AMONG_SHORT = [
   ...many(300, { proof_ms: SECOND }),
 ];
 
-incident("one machine exits with 1 for an hour, beside a backlog", {
+incident("one machine's prover exits with code 1 for an hour during a backlog", {
   machines: [fault(0, HOUR)],
   tasks: many(100, { proof_ms: MINUTE }),
   bounds: { done_at: HOUR + 102 * MINUTE, commands: 1_900 },
 });
 
-incident("one machine exits with 1 for hours, and a task comes every ten minutes", {
+incident("one machine's prover exits with code 1 for hours while a task arrives every ten minutes", {
   machines: [fault(0, 3 * HOUR)],
   tasks: many(18, (nth) => ({ at: nth * 10 * MINUTE, proof_ms: MINUTE })),
   bounds: { lost: 2, commands: 1_700 },
 });
 
-incident("a machine is broken while the good one is away", {
+incident("a machine is broken while the healthy one is offline", {
   machines: [fault(0, NEVER), { from: HOUR }],
   tasks: many(10, { proof_ms: MINUTE }),
   bounds: { done_at: HOUR + 12 * MINUTE, commands: 1_200 },
 });
 
-incident("one of two machines breaks after good work", {
+incident("one of two previously healthy machines breaks", {
   machines: [fault(MINUTE, NEVER), {}],
   tasks: many(300, { proof_ms: SECOND }),
   bounds: { commands: 3_300 },
 });
 
-incident("a machine fails late in each proof, beside a busy one", {
+incident("a machine fails late in each proof while the other is busy", {
   machines: [fault(0, NEVER, "machine", 1), {}],
   tasks: many(6, (nth) => ({ proof_ms: 2 * HOUR + nth * 7 * MINUTE })),
   bounds: { done_at: 18 * HOUR, commands: 65 },
@@ -61,37 +61,37 @@ incident("two disks are full for a moment, with a weekend without workers betwee
   bounds: { commands: 22 },
 });
 
-incident("a good machine loses a connection, beside two broken ones", {
+incident("a healthy machine loses a connection while two others are broken", {
   machines: [fault(0, 1, "transient"), ...many(2, { from: 1, ...fault(0, NEVER, "machine") })],
   tasks: [{ proof_ms: MINUTE }],
   bounds: { done_at: 2 * MINUTE, commands: 23 },
 });
 
-incident("a good machine loses a connection, and is busy while two others exit with 1", {
+incident("a healthy machine loses a connection, then is busy while two others exit with code 1", {
   machines: [fault(0, 1, "transient"), ...many(2, { from: SECOND, ...fault(0, NEVER) })],
   tasks: [{ proof_ms: MINUTE }, { proof_ms: HOUR }],
   bounds: { done_at: 62 * MINUTE, commands: 33 },
 });
 
-incident("a proof of two hours fails twice at its end", {
+incident("a two-hour proof fails twice just before finishing", {
   machines: [fault(0, 3 * HOUR, "disk", 1)],
   tasks: [{ proof_ms: 2 * HOUR }],
   bounds: { done_at: 6 * HOUR + MINUTE, commands: 19 },
 });
 
-incident("the large machine is busy for two days, beside a small one", {
+incident("the large machine is busy for two days, leaving only a small one", {
   machines: [{}, SMALL],
   tasks: many(24, { proof_ms: 2 * HOUR, ...LARGE, share: 0.5 }),
   bounds: { done_at: 49 * HOUR, commands: 290 },
 });
 
-incident("the large machine was broken at first, and is busy since", {
+incident("the large machine starts out broken, then stays busy", {
   machines: [fault(0, MINUTE, "machine"), SMALL],
   tasks: many(24, { proof_ms: 2 * HOUR, ...LARGE }),
   bounds: { done_at: 49 * HOUR, commands: 4_300 },
 });
 
-incident("the good machine is busy for two days beside a broken one, and then loses connections", {
+incident("one machine is broken, and the other is busy for two days and then loses connections", {
   machines: [{}, fault(0, NEVER, "machine")],
   tasks: many(24, { proof_ms: 2 * HOUR, hiccups: 1 }),
   bounds: { done_at: 49 * HOUR, commands: 8_200 },
@@ -111,12 +111,12 @@ incident(
   LONG_ROUND,
 );
 
-incident("the leader extends the wait of a long last round until the cluster is finalised", {
+incident("the leader extends the wait in a long final round until the upgrade is finalized", {
   ...LONG_ROUND,
   rules: 12,
 });
 
-incident("the cluster is finalised during a long last round", {
+incident("the upgrade is finalized during a long final round", {
   ...LONG_ROUND,
   incidents: [{ type: "upgrade", from: 12, at: 70 * HOUR, ms: 0 }],
 });
@@ -184,14 +184,14 @@ incident("a broken machine is repaired and restarted during its pause", {
   bounds: { done_at: 6 * HOUR + 15 * SECOND, commands: 3_000 },
 });
 
-incident("a broken machine restarts every minute, beside a good one that is busy with short proofs", {
+incident("a broken machine restarts every minute while a healthy one is busy with short proofs", {
   machines: [{ ...fault(0, NEVER, "unknown", 0.1), circuits: ["c"] }, { to: HOUR }, { from: 2 * HOUR }],
   tasks: many(100, { proof_ms: MINUTE }),
   incidents: many(50, (nth) => ({ type: "crash" as const, machine: 0, at: (nth + 1) * MINUTE, ms: 1 })),
   bounds: { commands: 5_200 },
 });
 
-incident("a task with a deadline lacks memory once, while the other machine is busy for a day", {
+incident("a task with a deadline runs out of memory once while the other machine is busy for a day", {
   machines: [{}, { from: SECOND, ...fault(0, MINUTE, "memory") }],
   tasks: [{ proof_ms: 24 * HOUR }, { proof_ms: MINUTE, deadline_ms: 2 * HOUR }],
   bounds: { waited: 61 * MINUTE, commands: 23 },
@@ -219,7 +219,7 @@ incident("a result arrives from a machine that was cut off, after its task has f
   bounds: { commands: 29 },
 });
 
-incident("the cluster is upgraded while a proof of two hours rests after two failures", {
+incident("the cluster is upgraded while a two-hour proof is in cooldown after two failures", {
   machines: [fault(0, 3 * HOUR, "disk", 1)],
   tasks: [{ proof_ms: 2 * HOUR }],
   incidents: [{ type: "upgrade", from: 9, at: 5 * HOUR, ms: 0 }],
@@ -233,7 +233,7 @@ incident("the URLs of 300 tasks have expired, ahead of good tasks", {
   bounds: { waited: 40 * SECOND, commands: 5_700 },
 });
 
-incident("a task that no machine can prove meets a new machine every hour", {
+incident("a new machine joins every hour while an unprovable task is queued", {
   machines: [{}, ...many(72, (nth) => ({ from: nth * HOUR, to: (nth + 1.5) * HOUR }))],
   tasks: [{ proof_ms: 70 * MINUTE, share: 1, flaw: "machine" }],
   // New machines keep arriving for three days. The task ends at its first failure in the last round, but most
@@ -241,13 +241,13 @@ incident("a task that no machine can prove meets a new machine every hour", {
   bounds: { bad_ended_at: 48 * HOUR, commands: 510 },
 });
 
-incident("a machine breaks beside one that proves other tasks", {
+incident("a machine breaks while another is proving other tasks", {
   machines: BROKEN_BESIDE_SMALL,
   tasks: LARGE_AMONG_SHORT,
   bounds: { commands: 4_100 },
 });
 
-incident("a broken machine keeps restarting beside one that proves other tasks", {
+incident("a broken machine keeps restarting while another is proving other tasks", {
   machines: BROKEN_BESIDE_SMALL,
   tasks: LARGE_AMONG_SHORT,
   incidents: many(4, (nth) => ({ type: "crash" as const, machine: 0, at: (nth + 1) * MINUTE, ms: 1 })),
@@ -283,7 +283,7 @@ incident("three tasks keep failing, ahead of one that lost two connections", {
   bounds: { waited: 10 * MINUTE, commands: 1_500 },
 });
 
-incident("a proof of two hours fails three times at its end", {
+incident("a two-hour proof fails three times just before finishing", {
   machines: [fault(0, 5 * HOUR, "disk", 1)],
   tasks: [{ proof_ms: 2 * HOUR }],
   bounds: { done_at: 8 * HOUR + MINUTE, commands: 30 },

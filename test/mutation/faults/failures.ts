@@ -13,7 +13,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/failures.ts",
     before: "[state.workers.get(attempt.worker_id)?.streaks, state.streaks]",
     after: "[state.streaks]",
-    killer: incident("a machine breaks beside one that proves other tasks"),
+    killer: incident("a machine breaks while another is proving other tasks"),
   },
   {
     id: "no-circuit-streak",
@@ -57,7 +57,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/avoidance.ts",
     before: "!hurries && is_last && one.spent",
     after: "!hurries && is_last && !one",
-    killer: incident("a good machine loses a connection, and is busy while two others exit with 1"),
+    killer: incident("a healthy machine loses a connection, then is busy while two others exit with code 1"),
   },
   {
     id: "memory-tried-again",
@@ -76,7 +76,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/avoidance.ts",
     before: "(one.lacks_memory || overdue_at !== undefined)",
     after: "one.lacks_memory",
-    killer: incident("the good machine is busy for two days beside a broken one, and then loses connections"),
+    killer: incident("one machine is broken, and the other is busy for two days and then loses connections"),
   },
   {
     id: "deadline-never-hurries",
@@ -84,7 +84,9 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/avoidance.ts",
     before: "{ hurries_at } : { hurries: true }",
     after: "{ hurries_at } : {}",
-    killer: incident("a task with a deadline lacks memory once, while the other machine is busy for a day"),
+    killer: incident(
+      "a task with a deadline runs out of memory once while the other machine is busy for a day",
+    ),
   },
   {
     id: "long-backoff",
@@ -124,7 +126,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/candidates.ts",
     before: '(this.#doubted === "last" ? pop(true) : undefined)',
     after: "undefined",
-    killer: incident("a proof of two hours fails three times at its end"),
+    killer: incident("a two-hour proof fails three times just before finishing"),
   },
   {
     id: "prefetched-doubted-starts",
@@ -140,7 +142,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/avoidance.ts",
     before: 'if (now < (worker.paused_until ?? now)) return "withheld";',
     after: "",
-    killer: incident("one machine exits with 1 for an hour, beside a backlog"),
+    killer: incident("one machine's prover exits with code 1 for an hour during a backlog"),
   },
   {
     id: "pause-withholds-all",
@@ -180,7 +182,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/last-round.ts",
     before: "overdue_at, workers: [] }",
     after: "overdue_at }",
-    killer: incident("the large machine was broken at first, and is busy since"),
+    killer: incident("the large machine starts out broken, then stays busy"),
   },
   {
     id: "round-awaits-nobody",
@@ -188,7 +190,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/last-round.ts",
     before: "return online.every(",
     after: "return online.some(",
-    killer: incident("the large machine was broken at first, and is busy since"),
+    killer: incident("the large machine starts out broken, then stays busy"),
   },
   {
     id: "round-awaits-newcomers",
@@ -196,7 +198,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/last-round.ts",
     before: " || first_registered_at > overdue_at",
     after: "",
-    killer: incident("a task that no machine can prove meets a new machine every hour"),
+    killer: incident("a new machine joins every hour while an unprovable task is queued"),
   },
   {
     id: "round-leaves-to-newcomers",
@@ -204,7 +206,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/avoidance.ts",
     before: "joined_by: overdue_at",
     after: "joined_by: undefined",
-    killer: incident("a task that no machine can prove meets a new machine every hour"),
+    killer: incident("a new machine joins every hour while an unprovable task is queued"),
   },
   {
     id: "hiccup-ends-round",
@@ -212,7 +214,7 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/apply/failures.ts",
     before: 'cause === "transient" &&',
     after: 'cause === "transient" && !timed &&',
-    killer: incident("the good machine is busy for two days beside a broken one, and then loses connections"),
+    killer: incident("one machine is broken, and the other is busy for two days and then loses connections"),
   },
   {
     id: "wait-forgets-attempts",
@@ -229,7 +231,7 @@ export const failures: readonly Mutation[] = [
     file: "src/replica/leader/fault-wait.ts",
     before: " + extension_ms",
     after: "",
-    killer: incident("the leader extends the wait of a long last round until the cluster is finalised"),
+    killer: incident("the leader extends the wait in a long final round until the upgrade is finalized"),
   },
   {
     id: "leader-keeps-short-wait",
@@ -267,6 +269,6 @@ export const failures: readonly Mutation[] = [
     file: "src/state-machine/scheduling/legacy/avoidance.ts",
     before: "if (rules >= RULE.blamesByEvidence) return undefined;",
     after: "",
-    killer: incident("the cluster is upgraded while a proof of two hours rests after two failures"),
+    killer: incident("the cluster is upgraded while a two-hour proof is in cooldown after two failures"),
   },
 ];

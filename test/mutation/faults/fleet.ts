@@ -101,7 +101,7 @@ export const fleet: readonly Mutation[] = [
     file: "src/replica/leader/worker-liveness.ts",
     before: "inherited && heartbeat_at <= this.#startedAt",
     after: "false",
-    killer: test(SEEDS, "a new leader does not take a crashed worker for a slow one"),
+    killer: test(SEEDS, "a new leader does not mistake a crashed worker for a slow one"),
   },
   {
     id: "retry-left-to-loaded",

@@ -171,7 +171,7 @@ export const pool: readonly Mutation[] = [
     after: "!has_answered;",
     killer: test(
       "test/worker-sim/commands/result-completeness.test.ts",
-      "completes no task by a silent exit, once its entry has answered",
+      "can't complete a task by exiting silently once the prover is known to respond",
     ),
   },
   {

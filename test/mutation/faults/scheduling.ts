@@ -59,7 +59,7 @@ export const scheduling: readonly Mutation[] = [
     after: "state.rules > 0",
     killer: test(
       "test/simulated-fleet/simulation.test.ts",
-      "a pool that has timed no proof takes over a task that it has begun before",
+      "a pool with no proof timings takes over a task that it started earlier",
     ),
   },
   {

@@ -34,7 +34,7 @@ async function resultOf(prover: CommandProver, task_id = "task-1"): Promise<stri
 describe.runIf(process.platform === "linux").concurrent("a command that exits with 0", () => {
   test.each([
     ["has the file open", '{ head -c 1; sleep 1; cat; } > "$1"'],
-    ["is the second of a pipe", '{ head -c 1; sleep 1; cat; } | cat > "$1"'],
+    ["is the second command in a pipeline", '{ head -c 1; sleep 1; cat; } | cat > "$1"'],
     ["has not opened the file yet", 'sleep 1; cat > "$1"'],
     ["has left the process group", `setsid sh -c 'head -c 1; sleep 1; cat' > "$1"`],
     ["has an empty environment", `exec env -i sh -c 'head -c 1; sleep 1; cat' > "$1"`],
@@ -182,8 +182,8 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   });
 
   test.each([
-    ["after its second answer", `printf $id > "$out"; echo {}; if ((++n == 2)); then sleep 1; exit; fi`],
-    ["at once after each answer", `printf $id > "$out"; echo {}; exit`],
+    ["after its second response", `printf $id > "$out"; echo {}; if ((++n == 2)); then sleep 1; exit; fi`],
+    ["immediately after each response", `printf $id > "$out"; echo {}; exit`],
     [
       "in its third job",
       `if ((++n == 3)); then printf half > "$out"; exit; fi; printf $id >> "$out"; echo {}`,
@@ -205,7 +205,7 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
 
   test.each([
     ["on several lines", `printf '{\\n  "error": "no leaf",\\n  "exit": 65\\n}\\n'`],
-    ["without a line break before its exit", `printf '{"error":"no leaf","exit":65}'; exit`],
+    ["without a trailing newline before exiting", `printf '{"error":"no leaf","exit":65}'; exit`],
   ])("fails with an error that it prints %s", async (_, answer) => {
     const failure = { code: "invalid-input", message: "no leaf" };
     await expect(resultOf(program(`printf half > "$out"; ${answer}`))).rejects.toMatchObject(failure);
@@ -235,9 +235,9 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   });
 
   test.each([
-    ["completes no task by a silent exit, once its entry has answered", ""],
+    ["can't complete a task by exiting silently once the prover is known to respond", ""],
     [
-      "completes no task by an exit after a log line, once its entry has answered",
+      "can't complete a task by logging and exiting once the prover is known to respond",
       `echo '{"step":1}'; sleep 1;`,
     ],
   ])("%s", async (_, log) => {
@@ -262,15 +262,15 @@ describe.runIf(process.platform === "linux").concurrent("a long-running program"
   const NO_MEMORY = "CUDA error: out of memory\nThe error may be reported late.\nSet a flag to debug it.\n";
   const PANIC = "thread 'main' panicked at src/main.rs:3:5:\nit failed\n";
   test.each([
-    ["a child's last words", "machine", NO_MEMORY, "it failed"],
-    ["words before tracebacks", "machine", `${NO_MEMORY}${CHAINED}${CHAINED}${TRACEBACK}Error: a\nb\n`, "a"],
+    ["a child's final output", "machine", NO_MEMORY, "it failed"],
+    ["OOM before tracebacks", "machine", `${NO_MEMORY}${CHAINED}${CHAINED}${TRACEBACK}Error: a\nb\n`, "a"],
     ["an unfinished line before a traceback", "machine", `out of memory${TRACEBACK}Error: a\n`, "a"],
-    ["words before the panic that is the answer", "machine", NO_MEMORY + PANIC, "panic: it failed"],
-    ["words before a child's panic", "task", NO_MEMORY + PANIC, "exit status 101"],
-    ["words long before the end", "task", `${NO_MEMORY}${TRACEBACK}Error: a\n${"step\n".repeat(30)}`, "a"],
+    ["OOM before the reported panic", "machine", NO_MEMORY + PANIC, "panic: it failed"],
+    ["OOM before a child's panic", "task", NO_MEMORY + PANIC, "exit status 101"],
+    ["OOM early in the log", "task", `${NO_MEMORY}${TRACEBACK}Error: a\n${"step\n".repeat(30)}`, "a"],
     ["the code in a traceback", "task", `${TRACEBACK}    unless_out_of_memory()\nError: a\n`, "a"],
-    ["words beside a guest's panic", "task", NO_MEMORY, "Guest panicked: no leaf"],
-    ["words after a long log", "machine", "step\n".repeat(100_000) + NO_MEMORY, "it failed"],
+    ["OOM alongside a guest panic", "task", NO_MEMORY, "Guest panicked: no leaf"],
+    ["OOM after a long log", "machine", "step\n".repeat(100_000) + NO_MEMORY, "it failed"],
   ])(
     "has its error response classified using stderr (%s): the %s is blamed",
     async (_, fault, stderr, error) => {

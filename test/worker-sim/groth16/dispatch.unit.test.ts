@@ -6,7 +6,7 @@ import { circuitFiles } from "../../circuits/index.ts";
 
 test.each([
   [
-    "after a fault of the built-in prover, every proof by snarkjs keeps to a fallback's reservation",
+    "after the built-in prover fails, every snarkjs proof stays within the fallback reservation",
     "unproved",
     true,
   ],
