@@ -32,7 +32,7 @@ async function finished(circuit: string, body: object) {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ variables: { REPLICAS: "1" } });
+  cluster = await startCluster({ variables: { REPLICAS: "1", MACHINE_FAULT_WAIT_MS: "86400000" } });
   vi.stubEnv("TROIKA_URL", cluster.url).stubEnv("ARTIFACTS_DIR", at("cache")).stubEnv("TMPDIR", directory);
   recipient = (await troika("key", at("pool.key"))).output.trim();
   writeFileSync(at("input.json"), JSON.stringify(CIRCUITS.mul.input));

@@ -108,6 +108,7 @@ export function metricsAdvice(error: unknown): string {
   return "Check that --metrics-host or METRICS_HOST is one of this machine's addresses, without a scheme or port";
 }
 
+/** Serves `GET /metrics` and `GET /readyz`. Port 0 chooses a free port. Rejects if the port is in use. */
 export async function serveMetrics(
   { port, host }: { readonly port: number; readonly host: string | undefined },
   render: () => Promise<string>,
