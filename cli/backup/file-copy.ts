@@ -225,8 +225,10 @@ function removeParts(path: string): void {
 }
 
 /**
- * Deletes the copies of all files except `file_ids`. Otherwise the backup would keep every private input that the cluster has erased.
- * @param beforeEach may throw to stop the deletions
+ * Deletes the copies of all files except `file_ids`. Otherwise the backup would keep every private input that
+ * the cluster has erased.
+ *
+ * @param beforeEach Called before each deletion. It can throw to stop the remaining ones.
  */
 export async function removeOtherFiles(
   folder: string,

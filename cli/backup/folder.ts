@@ -156,7 +156,8 @@ async function collect(run: Run): Promise<Collected> {
   const file = join(scratch, EXPORT);
   const copy = async () => flags.filesFrom && copyFiles(flags.filesFrom, target.folder, target.requireSpace);
   let is_held = false;
-  // rclone runs before the export for files that are deleted during it, and afterwards for those that were added.
+  // Run rclone both before and after the export. The first run saves files that the cluster deletes during
+  // the export, and the second picks up new ones.
   await copy();
   for (let round = 1; ; round++) {
     const { origin } = await fetchExport({ ...flags, stale: false }, (lines) =>

@@ -255,9 +255,11 @@ export async function forgetEvictions({ folder }: Workspace): Promise<void> {
 }
 
 /**
- * Evicts as few of the oldest generations as `next` needs, and none if it wouldn't fit anyway.
- * If evicting all of them isn't enough, the last backup doesn't become a generation, unless it has to be held.
- * @param fate what is to become of `last`
+ * Evicts the oldest generations until `next` fits, or none if it wouldn't fit anyway. If there isn't enough
+ * space for both backups, the last one isn't kept as a generation. A backup that must be held is never given
+ * up, so in that case we return "full".
+ *
+ * @param fate Whether `last` should be held, kept as a generation, or dropped.
  */
 export async function evictFor(
   { folder, requireLease }: Workspace,

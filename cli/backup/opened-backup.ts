@@ -132,8 +132,8 @@ function flawsText(flaws: Findings["flaws"], total: number): string {
 }
 
 /**
- * Throws if any file is damaged or missing. Missing files are allowed if there is no manifest, because the
- * cluster may have lost them before the backup.
+ * Throws if a file is damaged or missing, unless the manifest already lists it as missing. Without a
+ * manifest, missing files are allowed, because the cluster may have lost them before the backup.
  */
 export function requireWhole(folder: string, { manifest, files }: OpenedExport, { flaws }: Findings): void {
   if ([...flaws.values()].every((flaw) => flaw === "missing" && manifest === undefined)) return;

@@ -1,6 +1,6 @@
 /**
- * The client's public interface. Methods only throw a `ClientError`, or the abort reason of the caller's
- * signal.
+ * The client's public interface. A failed request throws a `ClientError`, or the abort reason of the caller's
+ * signal. Invalid arguments and problems with local files can also throw other errors.
  */
 
 import type { CircuitAnswer, CircuitDefinition, CircuitList, CircuitPaused } from "../api/circuits.ts";
@@ -197,8 +197,9 @@ export interface TaskCalls {
     options?: ReadOptions & { readonly timeout_ms?: number },
   ): Promise<WithProof<TaskAnswer, Proof>>;
   /**
-   * Waits for multiple tasks, and yields each one as it finishes. Uses at most four connections, regardless
-   * of the number of tasks. The IDs can come from a generator that is still submitting tasks.
+   * Waits for multiple tasks, yields each task once as it finishes, and returns after the last one. Uses at
+   * most four connections, regardless of the number of tasks. The IDs can come from a generator that is still
+   * submitting tasks.
    */
   waitMany(
     task_ids: Iterable<string> | AsyncIterable<string>,

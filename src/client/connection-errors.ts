@@ -18,7 +18,10 @@ const CODES = {
 
 export type ConnectionFailure = keyof typeof CODES;
 
-/** The message of `fetch` is only "fetch failed". Node puts the socket's error in its `cause`. */
+/**
+ * Returns the underlying socket error. Node's `fetch` reports only "fetch failed", and puts the real error in
+ * `cause`.
+ */
 function socketError(error: unknown): Partial<Record<"code" | "name" | "message" | "reason", string>> {
   return Object(Object(error).cause ?? error);
 }
@@ -46,7 +49,10 @@ function adviceForUnknownCa(): string {
   return "NODE_EXTRA_CA_CERTS is set, but Node reads it only at startup. Set it in the shell or service that starts Node instead of in .env, and check its path";
 }
 
-/** If we connected by IP address, Node's own message leaves out the certificate's DNS names. */
+/**
+ * Returns the names that the server's certificate is valid for. Node's own message omits the DNS names if we
+ * connected by IP address.
+ */
 function certificateNames(error: unknown): string | undefined {
   return Object(socketError(error)).cert?.subjectaltname?.replaceAll(/DNS:|IP Address:/g, "");
 }

@@ -49,8 +49,9 @@ export interface UploadOptions extends TransferOptions {
   readonly sha256?: string;
   readonly idempotency_key?: string;
   /**
-   * How long the cluster keeps an otherwise unused file if the request that refers to it is permanently
-   * rejected, so that a corrected request can reuse it. Defaults to ten minutes.
+   * How long the cluster keeps an otherwise unused file after a rejection, so that a corrected request can
+   * reuse it. This applies when the request that refers to the file is permanently rejected, which makes the
+   * client release its hold. Defaults to ten minutes.
    */
   readonly keep_ms?: number;
   /**

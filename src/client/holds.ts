@@ -51,7 +51,10 @@ export function idsOf(files: unknown): readonly string[] {
   return [...new Set(ids.filter((file_id) => typeof file_id === "string"))];
 }
 
-/** Stops tracking one hold on each file, because the cluster accepted a request that uses it. */
+/**
+ * Stops tracking one hold on each file, either because the cluster accepted a request that uses the file, or
+ * because the caller is releasing the hold explicitly.
+ */
 export function holdsTaken(file_ids: readonly string[]): void {
   for (const file_id of file_ids) take(file_id);
 }

@@ -2,7 +2,10 @@
 import { connectionFailure } from "./connection-errors.ts";
 import { ofNode } from "./node-files.ts";
 
-/** A promise is serialized as `{}`, which an external circuit would accept as its input. */
+/**
+ * Throws if a task or its input is a promise that the caller forgot to await. It would be serialized as `{}`,
+ * which an external circuit would accept as its input.
+ */
 export function checkAwaited(tasks: readonly unknown[], errorOf: (message: string) => Error): void {
   if (
     Array.isArray(tasks) &&
@@ -37,7 +40,10 @@ export function checkDestination(path: string): void {
 
 const warned = new Set<string>();
 
-/** We keep retrying, in case a network's login page is responding, but a wrong address is far more likely. */
+/**
+ * Warns once if the server at an HTTPS address doesn't speak HTTPS. The address is probably wrong, but the
+ * client keeps retrying in case a network's login page is intercepting the connection.
+ */
 export function warnOfWrongScheme({ cause, message }: Error): void {
   if (connectionFailure(cause) !== "not-https" || warned.has(message)) return;
   warned.add(message);

@@ -42,7 +42,7 @@ export interface TaskRequest<Input = unknown> extends Optional<Pick<Fields<Input
   readonly [field: string]: any;
 }
 
-/** Includes `true` if some value of the type `Given` is valid. */
+/** Evaluates to a type that includes `true` if some value of type `Given` could be assigned to `Valid`. */
 type MayBe<Given, Valid> = Given extends Valid ? true : true extends Covers<Given, Valid> ? true : never;
 type Covers<Given, Valid> = Valid extends readonly unknown[]
   ? string[] extends Given

@@ -216,7 +216,7 @@ class ManyWaits {
   }
 }
 
-/** Yields each task as it finishes. Breaking out of the loop closes the connections. */
+/** Yields each task once, as it finishes. Breaking out of the loop closes the connections. */
 export async function* waitForTasks(
   channel: Channel,
   task_ids: Iterable<string> | AsyncIterable<string>,

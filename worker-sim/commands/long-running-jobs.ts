@@ -79,8 +79,8 @@ export class LongRunningJobs {
   }
 
   /**
-   * Implements `Prover.changeCosts`. Only long-running programs have a cost, because only they keep a key
-   * loaded.
+   * Estimates how long it would take to switch to each circuit, for `Prover.changeCosts`. Only long-running
+   * programs have a switching cost, because only they keep a key loaded.
    */
   switchingCosts(coming: readonly string[]): Record<string, number> | undefined {
     const { circuits, slots } = this.#options;

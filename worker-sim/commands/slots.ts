@@ -30,7 +30,7 @@ const ASKS_EVERY_MS_MAX = 5_000;
 export interface Slot {
   readonly device: string | undefined;
   resident?: {
-    /** The circuit that this program was started for. */
+    /** The circuit that this program was started for. It never receives jobs for any other. */
     readonly circuit: string;
     /** The program's working directory, which is removed after it exits. */
     readonly directory: string;

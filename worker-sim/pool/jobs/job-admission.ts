@@ -54,7 +54,10 @@ export function createJobAdmission(options: JobAdmissionOptions, giveUp: (job: J
   const { delivery, jobs, threads, machine, memoryOf, knowsPhases, report } = options;
   /** The jobs that currently hold a proving slot. */
   const in_slot = new Set<Job>();
-  /** The working directory of each job, and the manager of all such directories. A job keeps its directory until its result is delivered. */
+  /**
+   * Each job's workspace (its working directory), and the collection that manages it. A job keeps its
+   * workspace until its result is delivered.
+   */
   const disks = new WeakMap<Job, { readonly own: Workspace; readonly all: Workspaces }>();
   /** Counts the tasks that were released because `MAX_PROOFS` proofs were running. The pool pulls no tasks until a proof could start again. */
   let released_at_capacity = 0;

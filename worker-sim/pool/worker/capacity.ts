@@ -27,8 +27,10 @@ export interface Capacity {
 }
 
 /**
- * `runner` is a getter because the job runner and the capacity depend on each other. It isn't called until
- * the worker has registered.
+ * Creates the functions that compute a worker's current limits.
+ *
+ * @param runner Returns the job runner. It is a function because the runner and the capacity depend on each
+ *   other, and it isn't called until the worker has registered.
  */
 export function createCapacity(
   options: PoolWorkerOptions,

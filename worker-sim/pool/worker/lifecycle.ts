@@ -1,6 +1,9 @@
 import { deferred } from "../../../src/client/deferred.ts";
 
-/** A worker runs, then drains, and then stops. A fatal error stops it without draining. */
+/**
+ * Tracks a worker's progress from running to draining to stopped. A fatal error stops the worker without
+ * draining it.
+ */
 export class Lifecycle {
   #draining = false;
   readonly #drainRequest = deferred<void>();

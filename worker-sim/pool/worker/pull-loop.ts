@@ -55,7 +55,8 @@ export async function pullLoop(context: WorkerContext, session: Session): Promis
       if (!(error instanceof ClientError)) throw error;
       if (error.code === "worker-unknown") await session.register();
       else if (error.code === "boot-superseded") {
-        // A heartbeat finds out whether the other process is a successor, or only a record from a backup.
+        // Another process is registered under our worker ID. Send a heartbeat to find out whether it has
+        // replaced us, or is just a stale registration restored from a backup.
         await session.report();
         await pause(failures++, signal);
       } else {

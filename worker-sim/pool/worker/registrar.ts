@@ -26,7 +26,8 @@ export class Registrar {
    */
   readonly hasOffer: Promise<void> = this.#firstOffer.promise;
   /**
-   * Whether the first registration has started. It includes all earlier changes, so those need no request.
+   * Whether the first registration has started. Until then, changes don't need to be announced, because that
+   * registration will include them.
    */
   #started = false;
 

@@ -141,7 +141,8 @@ export function createSession(options: SessionOptions): Session {
         // which circuits are configured.
         const is_limited = registered.warnings?.every((text) => text.includes("is limited to the circuits"));
         if (circuits.length === 0 && offer.circuits.length > 0 && !is_limited) {
-          // The cluster's own warning is preferred, because the pool cannot tell whether the circuit is unregistered or has another key there.
+          // Prefer the cluster's warning, because we can't tell whether the circuit is unregistered or was
+          // registered with a different key.
           const reason =
             registered.warnings?.join(". ") ??
             "they aren't registered in the cluster, or have different keys";
