@@ -56,7 +56,10 @@ function listNonzero(digits: Int32Array, count: number): number {
   return listed;
 }
 
-/** The buckets of Pippenger's method. All instances in a thread use the same WebAssembly memory, so only the newest one is valid. */
+/**
+ * The buckets of Pippenger's method. All instances in a thread share the same WebAssembly memory, so only the
+ * newest one is valid.
+ */
 export class Buckets {
   /**
    * Keeps one instance alive between proofs. Otherwise, the garbage collection after each proof
@@ -164,8 +167,9 @@ export class Buckets {
   }
 
   /**
-   * Runs the queued additions as one batch, and puts each sum back into its bucket. If that bucket holds another point by then, the two are
-   * queued as a new pair. A queue that is full again is run at once, so there is always room for one more pair afterwards.
+   * Runs the queued additions as one batch, and puts each sum back into its bucket. If that bucket holds
+   * another point by then, the two are queued as a new pair. If that fills the queue, it runs again
+   * immediately, so there is always space for one more pair afterward.
    */
   #addPairs(): void {
     const { group } = this;

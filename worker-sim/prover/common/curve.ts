@@ -293,7 +293,7 @@ export class Group {
   readonly degree: Degree;
   readonly doubles: Float64Array;
   readonly point_bytes: number;
-  /** The memory for the caller's points begins here. */
+  /** The start address of the memory for the caller's points. */
   readonly cells: number;
   /** `addPairs` adds the point at the address `seconds[i]` to the point at the address `firsts[i]`. */
   readonly firsts: Int32Array;
@@ -413,8 +413,9 @@ export class Group {
   }
 
   /**
-   * Writes the inverses of the four field elements of a SIMD vector to `inverse`, with one inversion of their product. The library mcl
-   * inverts ten times as fast as an exponentiation in our arithmetic would.
+   * Writes the inverses of a SIMD vector's four field elements to `inverse`, using a single inversion of
+   * their product. We use mcl for that, because it is ten times as fast as exponentiation in our own
+   * arithmetic.
    */
   #invert(vector: number): void {
     const { spare, modulus } = this.#layout;

@@ -52,7 +52,7 @@ const ROUNDER = 3 * 2 ** 95;
  */
 const HALVES = [0, 1];
 export const PAIR_BYTES = 16;
-/** The reduction folds this many columns. With one more, a result could exceed p. */
+/** The number of columns that the reduction folds. Folding one more could make a result exceed p. */
 const FOLDED = LIMBS - 2;
 
 /** Two factors, and −1 if their product is subtracted. If both factors are the same address, cheaper code for a square is generated. */

@@ -1,7 +1,9 @@
-// Writes a WebAssembly module in the binary format (WebAssembly Core Specification 3.0, chapter 5). It supports only what the prover
-// needs: functions whose parameters are addresses, one imported memory, and instructions on pairs of doubles.
+// Emits a WebAssembly module in the binary format (WebAssembly Core Specification 3.0, chapter 5). It
+// supports only what the prover needs: functions that take addresses as parameters, one imported memory, and
+// instructions on pairs of doubles.
 //
-// An expression is the bytes that leave its value on the stack. A statement is added to the function that is being defined.
+// An expression is represented by the bytecode that pushes its value onto the stack. Statements are appended
+// to the function that is currently being defined.
 
 export type Code = readonly (number | Code)[];
 /** An address in WebAssembly memory: a number if it is known when the code is generated, and otherwise the code that computes it. */
@@ -99,7 +101,10 @@ export class Generator {
   /** The stack of functions whose code is being generated. It is a stack because one definition can begin in the middle of another. */
   readonly #open: Definition[] = [];
 
-  /** Defines and exports a function, unless one has this name already. Returns a function that appends a call to it. */
+  /**
+   * Defines and exports a WebAssembly function, unless one with this name already exists. Returns a function
+   * that emits a call to it.
+   */
   define(
     name: string,
     body: (...parameters: Code[]) => void,

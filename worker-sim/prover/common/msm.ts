@@ -73,7 +73,7 @@ export function sharedArray<View>(
 /** Returns the number of buckets in a window. With `**` instead of a shift, V8 would calculate every bucket's index in floating point. */
 const setSizeOf = (width: number): number => (1 << (width - 1)) + 1;
 
-/** Returns the length of a scalar without the leading bits that only repeat its sign. */
+/** Returns a scalar's bit length, excluding leading sign bits. */
 function bitLength(scalars: Uint32Array, index: number): number {
   let word = WORDS - 1;
   const sign = (scalars[WORDS * index + word] ?? 0) >> 31;
@@ -81,7 +81,10 @@ function bitLength(scalars: Uint32Array, index: number): number {
   return 32 * word + 32 - Math.clz32((scalars[WORDS * index + word] ?? 0) ^ sign);
 }
 
-/** Returns the effective size of the MSM: the number of full-length scalars that would have as many bits in all as its scalars have. */
+/**
+ * Returns the MSM's effective size, which is the total bit length of its scalars divided by that of one
+ * full-length scalar.
+ */
 export function msmSizeOf({ indexes }: Bases, scalars: Uint32Array): number {
   let bits = 0;
   for (let i = 0; i < indexes.length; i++) bits += bitLength(scalars, indexes[i] ?? 0);

@@ -1,13 +1,16 @@
-// Chooses the prover for each job of the threads: the built-in prover with a shared key, or else snarkjs.
+// Chooses the prover for each job: the built-in prover with a shared key if possible, and snarkjs otherwise.
 //
-// An invalid proof of the built-in prover means a wrong witness or a fault of its arithmetic. Only a second proof, by snarkjs, can
-// tell which. If snarkjs succeeds, it makes all later proofs with that key. If it fails too, it is not asked about that task again.
+// If the built-in prover produces an invalid proof, either the witness is wrong or our arithmetic has a bug.
+// To find out which, we redo the proof with snarkjs. If snarkjs succeeds, we use it for all later proofs with
+// that key. If it fails too, we don't run it for that task again.
 //
-// A faulty machine makes both provers fail too. So the result of a job with `diagnose` has a fingerprint only if two proofs have failed
-// in exactly the same way. One of them is by snarkjs, possibly in an earlier attempt, unless the circuit's files are known not to match.
-// If the built-in prover can't be used, snarkjs makes both.
+// A faulty machine also makes both provers fail. A job with `diagnose` therefore returns a fingerprint only
+// if two proofs have failed in exactly the same way. One of them must come from snarkjs, possibly in an
+// earlier attempt, unless the circuit's files are already known not to match. If the built-in prover can't be
+// used, snarkjs generates both.
 //
-// If the failed proof used derived points, the built-in prover first tries again without them. They are discarded only if that succeeds.
+// If the failed proof used derived points, the built-in prover first retries without them. They are discarded
+// only if that retry succeeds.
 
 import { hasDerivedPoints, KeyCache, withoutDerivedPoints } from "../built-in/key-cache.ts";
 import { collectEverywhere } from "../../machine/garbage-collection.ts";
@@ -18,12 +21,15 @@ import { ProverError, type ProverErrorCode, unsatisfiedKeyError } from "../../fa
 import { RecompiledCalculators, type RecompileOptions } from "./recompiled-calculators.ts";
 import type { ThreadAnswer, ThreadJob, ThreadResult, Unproved } from "../thread-job.ts";
 
-/** The dispatcher remembers this many tasks whose failure snarkjs has confirmed, and then forgets the oldest. */
+/**
+ * The maximum number of tasks for which we remember that snarkjs confirmed a failure. The oldest are evicted
+ * first.
+ */
 const CONFIRMED_MAX = 100_000;
 /** Derived points can cause these errors. All others come from the task's input or from the circuit's files. */
 const PROVER_FAILURES: readonly ProverErrorCode[] = ["prover-crashed", "out-of-memory"];
 
-/** Runs one job on a free thread. With a key, the built-in prover makes the proof. */
+/** Runs a job on a free thread, using the built-in prover if `key` is given. */
 export type RunOnThread = (
   job: ThreadJob,
   key: LoadedKey | undefined,
@@ -31,18 +37,22 @@ export type RunOnThread = (
 ) => Promise<ThreadAnswer>;
 
 export interface DispatchOptions extends SwitchOptions, RecompileOptions {
-  /** snarkjs makes all proofs. */
+  /** Disables the built-in prover, so that snarkjs generates all proofs. */
   readonly off?: boolean;
-  /** Returns the memory that running proofs have not reserved. Without it, keys stay loaded in any number. */
+  /** Returns the memory that running proofs haven't reserved. If omitted, the key cache is unbounded. */
   readonly spareBytes?: () => number;
-  /** snarkjs has made a proof at which the built-in prover had failed, and now makes all proofs with this key. */
+  /**
+   * Called when snarkjs succeeds where the built-in prover failed. From then on, snarkjs handles all proofs
+   * for that key.
+   */
   readonly onFault?: (circuit: string) => void;
 }
 
 export interface Dispatcher {
   /**
-   * Waits for a free thread. Rejects with `ProverError` or an `AbortError`.
-   * @param beforeSnarkjs is awaited before snarkjs proves, so that the caller can reserve its memory
+   * Waits for a free thread, and runs the job on it. Rejects with a `ProverError` or an `AbortError`.
+   *
+   * @param beforeSnarkjs Awaited before snarkjs runs, so that the caller can reserve memory for it.
    */
   run(job: ThreadJob, signal?: AbortSignal, beforeSnarkjs?: () => Promise<void>): Promise<ThreadResult>;
   /** Whether the built-in prover will be tried with this key. */
@@ -59,10 +69,13 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     { freeBytes: () => keys.freeBytes, availableBytes: () => spareBytes() - keys.pinnedBytes },
     options,
   );
-  /** The paths of the keys that the built-in prover does not accept, or at which it has failed. */
+  /**
+   * The keys, by path, that must use snarkjs because the built-in prover doesn't support them or has failed
+   * with them.
+   */
   const for_snarkjs = new Map<string, "unsuited" | "failed">();
   const confirmed = new Set<string>();
-  /** The fingerprint on which two proofs have agreed, by task, oldest first. */
+  /** Maps each task ID to the fingerprint that two of its failed proofs shared, oldest first. */
   const diagnosed = new Map<string, string>();
   const triesBuiltIn = (zkey: string) => !options.off && !for_snarkjs.has(zkey);
 
@@ -76,13 +89,14 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     return answer;
   }
 
-  /** Proves with a loaded key. No failure is final until it has also occurred without derived points. */
+  /** Proves with a loaded key. If a failure could be due to derived points, it retries without them. */
   async function proveWith(job: ThreadJob, key: LoadedKey, signal?: AbortSignal) {
     const proving = calculators.run(job, signal, (planned, abort) => ask(planned, key, abort));
     if (!hasDerivedPoints(key)) return proving;
     const first = await proving.catch(async (error: unknown) => {
       if (!(error instanceof ProverError && PROVER_FAILURES.includes(error.code))) throw error;
-      // The second try may lack memory too, and the next attempt must then find more.
+      // Evict the derived points now. The retry may run out of memory too, and the task's next attempt should
+      // then have more available.
       if (error.code === "out-of-memory") await keys.dropDerived(zkeyOf(job), key, job.circuit, false);
       return undefined;
     });
@@ -92,7 +106,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     return second;
   }
 
-  /** Returns undefined if the built-in prover can't load the key. */
+  /** Loads the key if necessary, and runs the built-in prover. Returns undefined if it can't load the key. */
   async function proveBuiltIn(
     job: ThreadJob,
     deadlineMs: number,
@@ -126,7 +140,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
 
   async function runWithoutKey(job: ThreadJob, signal?: AbortSignal): Promise<ThreadResult> {
     calculators.shrink();
-    // The proof follows the witness command, so its key must not be evicted as an idle one.
+    // A job that prepares a witness command's input is followed by the proof, so mark its key as in use to
+    // keep it from being evicted.
     const use = await (job.signals_file ? keys.begin(zkeyOf(job), signal) : keys.begin(undefined, signal));
     const answer = await ask(job, undefined, signal).finally(() => keys.end(use));
     if (answer.type !== "loaded" && answer.type !== "unsuited") return answer;
@@ -174,7 +189,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
       const is_fallback = triesBuiltIn(zkey) || for_snarkjs.get(zkey) === "failed";
       await beforeSnarkjs?.();
       const made = await runWithoutKey({ ...job, is_fallback }, signal).catch((error: unknown) => {
-        // A crash or a cancellation confirms nothing.
+        // Only an invalid proof confirms the failure. A crash or a cancellation tells us nothing about the
+        // witness.
         if (error instanceof ProverError && error.code === "no-proof") rememberFailure(job.task_id);
         throw error;
       });
@@ -182,7 +198,7 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
         if (first === undefined && isDiagnosed(job, made)) return made;
         return compare(job, made, first ?? (await runWithoutKey({ ...job, is_fallback }, signal)));
       }
-      // Of several fallbacks with one key, only the first reports the fault.
+      // If several proofs with the same key fall back concurrently, only the first reports the fault.
       if (triesBuiltIn(zkey)) {
         for_snarkjs.set(zkey, "failed");
         keys.forget(zkey);
@@ -194,7 +210,8 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     forget(zkey) {
       calculators.forget(zkey);
       keys.forget(zkey);
-      // The file may have been damaged, in which case the failures of snarkjs confirm nothing.
+      // The file may have been damaged, in which case snarkjs's earlier failures say nothing about the
+      // witnesses.
       confirmed.clear();
     },
     async close() {
