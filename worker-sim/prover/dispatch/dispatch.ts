@@ -26,7 +26,9 @@ import type { ThreadAnswer, ThreadJob, ThreadResult, Unproved } from "../thread-
  * first.
  */
 const CONFIRMED_MAX = 100_000;
-/** Derived points can cause these errors. All others come from the task's input or from the circuit's files. */
+/**
+ * The errors that derived points can cause. All others are caused by the task's input or the circuit's files.
+ */
 const PROVER_FAILURES: readonly ProverErrorCode[] = ["prover-crashed", "out-of-memory"];
 
 /** Runs a job on a free thread, using the built-in prover if `key` is given. */
@@ -157,7 +159,10 @@ export function createDispatcher(runOnThread: RunOnThread, options: DispatchOpti
     return !is_key_suspect && fingerprint !== undefined && diagnosed.get(task_id) === fingerprint;
   }
 
-  /** Combines two tries at a proof. If both have failed, the result keeps the fingerprint only if they agree on it. */
+  /**
+   * Combines the results of two tries at the same proof. If both failed, it keeps the fingerprint only if
+   * they match.
+   */
   function compare(job: ThreadJob, made: Unproved, other: ThreadResult): ThreadResult {
     if (other.type !== "unproved") return other;
     const fingerprint = other.fingerprint === made.fingerprint ? made.fingerprint : undefined;

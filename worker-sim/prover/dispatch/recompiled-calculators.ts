@@ -20,7 +20,10 @@ import type { Recompiled } from "../recompiler/recompile.ts";
 import type { ThreadAnswer, ThreadJob } from "../thread-job.ts";
 import { newPlan, reported, STATE, type WitnessPlan } from "../calculator/witness-plan.ts";
 
-/** Recompiling takes up to two seconds, including V8's compilers, and saves 40% or more of a witness's time. */
+/**
+ * How much CPU time the original calculator must use before we recompile it. Recompiling takes up to two
+ * seconds, including V8's compilation, and cuts the time per witness by at least 40%.
+ */
 const PAYOFF_MS = 5_000;
 /** This much of each witness's time goes into creating an instance, which recompiling doesn't speed up. */
 const OVERHEAD_MS = 2;
@@ -129,7 +132,7 @@ export class RecompiledCalculators {
 
   /**
    * Runs a job through `prove`, which must verify its proof. A job that fails with the recompiled calculator
-   * is rerun with the original.
+   * is rerun with the original, so the caller never sees a failure caused by recompiling.
    */
   async run<Answer extends ThreadAnswer>(
     job: ThreadJob,
