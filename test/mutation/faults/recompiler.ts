@@ -59,7 +59,10 @@ export const recompiler: readonly Mutation[] = [
     file: SUPERVISOR,
     before: 'reported(failed, "checksum") !== reported(rerun, "checksum")',
     after: "true",
-    killer: test(FALLBACK, "the witnesses decide whether the calculator is to blame, however the proofs end"),
+    killer: test(
+      FALLBACK,
+      "the calculator is blamed only if the witnesses differ, regardless of whether the proofs succeed",
+    ),
   },
   {
     id: "recompiled-hangs-again",

@@ -1,5 +1,5 @@
-// How real proving threads use a recompiled calculator. To imitate bugs in the recompiler, most tests recompile
-// a faulty twin of the circuit instead.
+// Tests how real proving threads use a recompiled calculator. To simulate bugs in the recompiler, most tests
+// recompile a faulty twin of the circuit instead.
 
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -231,7 +231,7 @@ describe("the time available for a rerun", () => {
   });
 });
 
-test("the witnesses decide whether the calculator is to blame, however the proofs end", async () => {
+test("the calculator is blamed only if the witnesses differ, regardless of whether the proofs succeed", async () => {
   const files = circuitFiles("mul");
   const original = (await loadCalculator(readFileSync(files.wasm))) ?? expect.unreachable();
   const [onRecompiled, onMiscompiled] = [vi.fn(), vi.fn()];
