@@ -17,7 +17,9 @@ import { createClient } from "../../src/client/index.ts";
 import { CIRCUITS, type CircuitName, circuitFiles, recorded } from "../circuits/index.ts";
 import { launch, writeBuild } from "../support/watched-cluster.ts";
 
-test("one name serves each new build, and saved state is left alone", { timeout: 600_000 }, async () => {
+test("each new build is served under the same circuit name, and the saved state is untouched", {
+  timeout: 600_000,
+}, async () => {
   const directory = mkdtempSync(join(tmpdir(), "troika watch "));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const [state, build, usual] = [

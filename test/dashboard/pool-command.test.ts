@@ -1,4 +1,4 @@
-/** The command of the dialog "Connect a worker". */
+/** Tests the command that the "Connect a worker" dialog shows. */
 import { expect, test } from "vitest";
 import { poolCommand } from "../../src/dashboard/model/pool-command.ts";
 import { absent, replica } from "./overviews.ts";
@@ -8,20 +8,20 @@ const hosts = [1, 2, 3].map((nth) =>
   replica(nth, { address: `https://10.0.0.${nth}:9443`, certificate_expires }),
 );
 
-test("on hosts with a certificate of their own authority, it names this authority and all hosts", () => {
+test("the command includes the CA and all hosts if they use a private CA", () => {
   expect(poolCommand("https://10.0.0.1:8443", hosts, true)).toEqual({
     text: "TROIKA_TOKEN=… NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://10.0.0.1:8443,https://10.0.0.2:8443,https://10.0.0.3:8443 troika pool",
     ownAuthority: true,
   });
 });
 
-test("if the page has another address than the hosts, for example that of a proxy, it names only this one", () => {
+test("the command uses only the page's address if that isn't a host's, as with a proxy", () => {
   expect(poolCommand("https://troika.example", hosts, false).text).toBe(
     "NODE_EXTRA_CA_CERTS=ca.pem TROIKA_URL=https://troika.example troika pool",
   );
 });
 
-test("on Cloudflare and on the own machine, it needs only the address", () => {
+test("the command needs only the address on Cloudflare and on localhost", () => {
   const replicas = [replica(1), replica(2, { address: "REPLICA_2" }), absent(3, "replica-unreachable")];
   for (const url of ["https://troika.example", "http://localhost:8080"])
     expect(poolCommand(url, replicas, false)).toEqual({
