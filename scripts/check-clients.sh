@@ -16,14 +16,14 @@ export MYPYPATH=clients/python MYPY_CACHE_DIR=$work/mypy
 "$work/python/bin/mypy" --strict --python-version 3.10 clients/python/troika examples/service "$drivers/driver.py"
 "$work/python/bin/mypy" examples/python
 
-# examples/gnark needs its libraries for `go vet`, so its test runs that.
+# Running `go vet` on examples/gnark requires its dependencies, so the example's own test does that.
 gofmt -l clients/go examples/gnark "$drivers" "$provers" | (! grep .)
 mkdir -p "$work/go/troika"
 cp clients/go/troika.go "$drivers/seam.go" "$work/go/troika" && cp "$drivers/driver.go" "$work/go"
 (cd "$work/go" && go mod init program 2>/dev/null && go vet -trimpath ./...)
 (cd clients/go && go test -trimpath .)
 
-# SP1 takes too long to build for more than this.
+# SP1 is slow to build, so only check the formatting.
 rustfmt --check --edition 2024 examples/sp1/{guest,aggregator,prover}/src/main.rs
 
 cd clients/rust

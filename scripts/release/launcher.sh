@@ -1,7 +1,8 @@
 #!/bin/sh
-# Runs Troika on the Node of its release archive. PATH remains unchanged, so provers keep using their own Node.
+# Runs Troika with the Node bundled in the release archive. PATH is unchanged, so provers keep using their own
+# Node.
 
-# Prints the directory of this version, or fails with an explanation.
+# Prints this version's installation directory, or fails with an explanation.
 troika_directory() {
   self=$0
   if [ -L "$self" ]; then self=$(readlink -f "$self"); fi

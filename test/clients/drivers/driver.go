@@ -1,4 +1,5 @@
-// Runs the operations of ../driver.ts with the Go client. With the argument serve, it is a prover.
+// Runs the operations defined in ../driver.ts using the Go client. With the argument serve, it acts as a
+// prover.
 package main
 
 import (
@@ -18,7 +19,7 @@ import (
 	"program/troika"
 )
 
-// request hides the fields of troika.Request that have another form in an operation.
+// request shadows the fields of troika.Request that an operation encodes differently.
 type request struct {
 	troika.Request
 	Input        string            `json:"input"`
@@ -103,7 +104,8 @@ func answer(value any, err error) map[string]any {
 	return map[string]any{"error": map[string]any{"code": code, "message": err.Error(), "retryable": retryable, "fields": fields}}
 }
 
-// waitMany sends the later ids from the body of the loop, on a channel without a buffer.
+// waitMany waits for several tasks. It sends the IDs in op.Later from inside the loop, on an unbuffered
+// channel.
 func waitMany(ctx context.Context, client *troika.Client, op operation) (seen []any, err error) {
 	var more chan string
 	if len(op.Later) > 0 {
@@ -244,7 +246,7 @@ type input struct {
 	N         uint64
 }
 
-// stdout is kept before Serve, as a logger would keep it.
+// stdout is captured before Serve runs, as a logger would capture it.
 var stdout = os.Stdout
 
 func prove(job troika.Job[input]) error {

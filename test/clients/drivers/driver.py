@@ -1,6 +1,6 @@
-"""Runs the operations of ../driver.ts with the Python client. With the argument `serve`, it is a prover.
+"""Runs the operations defined in ../driver.ts using the Python client.
 
-If DRIVER_ASYNCIO is set, it uses the client for asyncio.
+With the argument `serve`, it acts as a prover. If DRIVER_ASYNCIO is set, it uses the asyncio client.
 """
 
 import asyncio

@@ -1,4 +1,5 @@
-//! Runs the operations of ../driver.ts with the Rust client. With the argument `serve`, it is a prover.
+//! Runs the operations defined in ../driver.ts using the Rust client. With the argument `serve`, it acts as a
+//! prover.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -186,7 +187,7 @@ fn main() -> io::Result<()> {
         Client::new(Config { retry_for: Duration::from_millis(argument.parse().unwrap()), ..Config::from_env() });
     for line in io::stdin().lines() {
         let op = serde_json::from_str(&line?)?;
-        // Only a future that is `Send` can be spawned.
+        // Spawning the future checks at compile time that it is `Send`.
         let result = match &client {
             Ok(client) => answer(runtime.block_on(runtime.spawn(run(client.clone(), op)))?),
             Err(error) => failure(error),

@@ -2,5 +2,6 @@ package troika
 
 import "time"
 
-// SetStallTime exists only in the driver's copy of the package, so that a test need not wait for a minute.
+// SetStallTime overrides the one-minute stall timeout to speed up tests. It exists only in the driver's copy
+// of the package.
 func SetStallTime(limit time.Duration) { stallTime = limit }

@@ -1,4 +1,4 @@
-"""The prover of helpers.system.test.ts. The input's `do` says what it does."""
+"""A test prover for helpers.system.test.ts. The input's `do` field selects its behavior."""
 
 import asyncio
 import os
@@ -22,7 +22,7 @@ def run_child(script: str, how: str | None) -> None:
 
 
 def pass_secret(how: str) -> None:
-    """Gives a child a secret that the pool does not know, and so cannot redact."""
+    """Passes a child process a secret that the pool doesn't know about, and so can't redact."""
     script = f"{'exec sleep 60' if how == 'timeout' else 'exit 3'} # 'private-witness'"
     command = script if how == "shell" else ["sh", "-c", script]
     try:
@@ -34,7 +34,7 @@ def pass_secret(how: str) -> None:
 
 
 async def ask_shell(job: troika.Job) -> None:
-    """Keeps a subprocess between tasks."""
+    """Reuses one subprocess across tasks."""
     global shell
     shell = shell or await asyncio.create_subprocess_exec("sh", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert shell.stdin and shell.stdout

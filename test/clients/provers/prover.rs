@@ -1,4 +1,4 @@
-//! The prover of helpers.system.test.ts. The input's `do` says what it does.
+//! A test prover for helpers.system.test.ts. The input's `do` field selects its behavior.
 
 use std::error::Error;
 use std::path::PathBuf;

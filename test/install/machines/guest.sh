@@ -1,4 +1,5 @@
-# Runs as root on the machines of trial.ts and power.ts, which name a stage and its arguments. A stage is a function of the files below.
+# Runs one test stage as root on a machine started by trial.ts or power.ts, which pass the stage's name and
+# arguments. Each stage is a function in one of the files sourced below.
 set -Eeuo pipefail
 test "$0" = /trial/guest.sh || { echo "This script installs services, so it runs only on a machine of the trials."; exit 1; }
 trap 'echo "FAILED at $BASH_SOURCE:$LINENO: $BASH_COMMAND"; journalctl --no-pager -b -n 40 -u "troika*"' ERR
@@ -6,7 +7,7 @@ exec 2>&1
 cd /trial
 tokens=/var/lib/troika/variables.json
 
-# Takes a text and a command, which must fail with that text.
+# Usage: refuses TEXT COMMAND... Asserts that the command fails and prints TEXT.
 refuses() {
   local output
   if output=$("${@:2}" 2>&1); then echo "$output"; return 1; fi
@@ -20,7 +21,7 @@ troika() { runuser -u person -- sudo troika "$@"; }
 troika-pool() { runuser -u person -- sudo troika-pool "$@"; }
 version_of() { sed -n 's/^  "version": \(".*"\),$/\1/p' "/opt/packages/$1/lib/node_modules/troika/package.json" | grep .; }
 server_runs() { get / | grep -Ff <(version_of "$1"); }
-# Takes the name of a disk, if a story has several.
+# Mounts the backup disk. $1 selects the disk if the scenario has several.
 mount_backup() {
   mkdir -p /mnt/backup "/disk/backup${1-}"
   echo "/disk/backup${1-} /mnt/backup none bind,nofail 0 0" >>/etc/fstab

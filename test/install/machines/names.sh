@@ -1,4 +1,5 @@
-# The stages of names.ts. The hosts communicate in 10.0.0.0/24, but the pool and the client can reach only 10.1.0.0/24.
+# Stages for names.ts. The hosts communicate over 10.0.0.0/24, but the pool and the client can reach only
+# 10.1.0.0/24.
 names=(queue.example.com queue2.example.com queue3.example.com)
 named_url=https://${names[0]}:8443,https://${names[1]}:8443,https://${names[2]}:8443
 public_address() { echo "10.1.0.${HOSTNAME#machine-}"; }
@@ -11,7 +12,7 @@ leave_private_network() {
   refuses unreachable ip route get 10.0.0.1
 }
 
-# Takes the numbers of the names that should point to this machine.
+# Points DNS names at this machine. The arguments are 1-based indexes into `names`.
 point_names() {
   for nth in "$@"; do
     { grep -vF " ${names[nth - 1]}" /disk/names; echo "$(public_address) ${names[nth - 1]}"; } >/disk/names.new
@@ -37,7 +38,7 @@ named_server() {
   tell_client "$named_url"
 }
 
-# Takes the name and the role of a token.
+# Creates a token named $1 with role $2, and checks the URL that comes with it.
 hand_out() {
   operator token "$1" "$2" --out "$1"
   test "$(cat "$home/$1/url")" = "$named_url"
@@ -60,13 +61,13 @@ check_unchanged() {
   test "$(systemctl show --value -p NRestarts troika-pool client | grep -cx 0)" = 2
 }
 
-# Takes machines.
+# Checks that the latest backup records the address of each given machine.
 backup_records() {
   last_backup
   for machine in "$@"; do grep -qF "https://$(address_of "$machine"):8443" /mnt/backup/server.json; done
 }
 
-# Takes the machine whose backup is restored.
+# Restores from the backup of machine $1.
 restore_names() {
   use-packages current
   use_dns

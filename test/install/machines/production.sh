@@ -1,11 +1,13 @@
-# The stages of production.ts. One machine, the office, runs the bucket, the pool, both clients, nginx and Prometheus.
+# Stages for production.ts. One machine, the office, runs the bucket, the pool, both clients, nginx and
+# Prometheus.
 public_ca=/disk/public-ca
 tls=/var/lib/troika/tls
 
 # Runs a command from the manual as the operator.
 type_in() { (cd $home && as_person bash -ec "$1") 2>&1 | tee /trial/said; }
 
-# Takes a file name without its extension, the issuer's, and an X.509 extension.
+# Creates a key and certificate. $1 is the output path and $2 is the issuer's (empty to self-sign), both
+# without a file extension. $3 is an X.509 extension.
 sign() {
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 90 -subj "/CN=${1##*/}" -config /dev/null \
     -keyout "$1.key" -out "$1.pem" ${2:+-CA "$2.pem" -CAkey "$2.key"} -addext "$3"
@@ -20,7 +22,7 @@ create_public_ca() {
   systemctl set-environment NODE_USE_SYSTEM_CA=1 TRAFFIC_PAUSE_MS=4000
 }
 
-# Node would already know a real public CA.
+# Adds the test CA to the trust store. Node would already trust a real public CA.
 trust_public_ca() {
   cat $public_ca/root.pem >>/etc/ssl/certs/ca-certificates.crt
   echo NODE_USE_SYSTEM_CA=1 >/etc/sudo.env
@@ -37,7 +39,7 @@ issue_certificate() {
 
 serves_public_certificate() { test "$(served_certificate)" = "$(openssl x509 -in $tls/public.pem -noout -fingerprint)"; }
 
-# Runs a deploy hook as certbot does. Takes the hook's text, and the number of the name that points to this host.
+# Runs a deploy hook as certbot does. $1 is the hook's script, and $2 is the number of this host's DNS name.
 certbot() {
   issue_certificate
   echo "$1" >hook
@@ -60,7 +62,7 @@ botch_renewal() {
   check_own_commands
 }
 
-# Takes the machine whose backup disk is mounted, if it isn't this one.
+# $1 is the machine whose backup disk to mount. It defaults to this one.
 prepare_host() {
   use-packages current
   use_dns
@@ -100,7 +102,7 @@ sealed_pool() {
   type_in 'sudo troika-pool --install /etc/troika/pool --identity pool.key'
 }
 
-# Takes a role or --rotate.
+# Creates or rotates the Prometheus token. $1 is a role or --rotate.
 monitoring_token() {
   trust_public_ca
   operator token prometheus "$1" --out monitoring
@@ -116,7 +118,7 @@ start_prometheus() {
     --config.file monitoring/prometheus.yml --storage.tsdb.path monitoring/data
 }
 
-# Takes the manual's configuration.
+# Starts nginx with the configuration from the manual, passed as $1.
 start_nginx() {
   point_here proxy.example.com
   issue_certificate
@@ -145,7 +147,7 @@ check_tenants() {
   test "$(systemctl show --value -p NRestarts troika-pool)" = 0
 }
 
-# These two take the replica that is down, if any.
+# In the next two functions, $1 is the replica that is down, if any.
 check_own_commands() {
   if (($#)); then refuses "$1 is not healthy" operator cluster --check; else operator cluster --check; fi
   backup_works
@@ -154,7 +156,7 @@ check_monitoring() { node monitoring.mjs "$@"; }
 
 backup_state() { find /mnt/backup -printf '%p %s %T@\n' | sort; }
 
-# Takes the manual's command.
+# Rehearses a restore with the command from the manual, passed as $1.
 rehearse() {
   local before=$(backup_state) task=$(grep -m 1 " blocks " /disk/accepted)
   type_in "$1"

@@ -1,12 +1,13 @@
-# What three-hosts.ts checks after each stage. guest.sh runs these functions.
+# Checks that three-hosts.ts runs through guest.sh after each stage.
 
 host_runs() { curl -sS --fail --cacert /var/lib/troika/tls/ca.pem https://localhost:8443/ | grep -qFf <(version_of "$1"); }
-# Takes a file with a token, and a machine. Prints the status of a request, or 000 without an answer.
+# Sends a request to machine $2 with the token in file $1. Prints the HTTP status, or 000 if there is no
+# response.
 status_at() {
   curl -s --max-time 15 --cacert $home/app/ca.pem -o /dev/null -w '%{http_code}' -H @<(echo "Authorization: Bearer $(cat "$1")") \
     --connect-to "::$2:" https://queue.example.com:8443/api/v1/session || true
 }
-# Takes a status, and the arguments of status_at. A change of tokens may take 40 seconds.
+# Waits until `status_at $2 $3` prints status $1. Token changes can take 40 seconds to propagate.
 gets_status() {
   local status deadline=$((SECONDS + 40))
   until status=$(status_at "$2" "$3") && [[ $status == "$1" ]]; do
@@ -15,12 +16,12 @@ gets_status() {
   done
 }
 
-# Takes the name of a token, and machines.
+# Checks that the token named $1 works on each of the machines that follow.
 token_works() {
   for machine in "${@:2}"; do gets_status 200 "/disk/tokens/$1" "$machine"; done
 }
 
-# Takes the name of a revoked token, and a machine that is starting.
+# Checks that machine $2 never accepts the revoked token named $1 while it starts up.
 never_accepts() {
   local status deadline=$((SECONDS + 300))
   until status=$(status_at "/disk/tokens/$1" "$2") && [[ $status == 401 ]]; do
@@ -30,12 +31,12 @@ never_accepts() {
   done
 }
 
-# Takes a machine. A pool asks for the hosts' addresses every 20 seconds.
+# Waits until the pool has learned the address of machine $1. Pools refresh host addresses every 20 seconds.
 pool_knows() {
   timeout 60 bash -c 'until grep -rqF --include "addresses-*" "//$0:8443" /var/lib/troika-pool; do sleep 0.5; done' "$(address_of "$1")"
 }
 
-# Runs beside the pool and the client, and takes the machines of the hosts that run.
+# Runs on the machine with the pool and the client. The arguments are the machines whose hosts are up.
 check_service() {
   NODE_EXTRA_CA_CERTS=$home/app/ca.pem node traffic.mjs check
   sha256sum --check --quiet kept
@@ -59,7 +60,7 @@ backup_works() {
   grep -qF "$(sed -n 2p /etc/troika/hosts/authority/ca.key)" /mnt/backup/server.json
 }
 
-# Prints the files in which the service's user can read a line of the input.
+# Lists the files that the service user can read and that contain any line from stdin.
 service_finds() { runuser -u troika -- grep -rlsF -D skip -f - /etc /var/{lib,cache,tmp} /home /mnt /tmp || true; }
 
 keeps_secrets() {
@@ -76,7 +77,7 @@ keeps_secrets() {
   test -z "$(find $home /root /etc/troika /var/lib/troika /tmp -name invitation.json)"
 }
 
-# Takes `whole`, or `degraded` if one host is lost.
+# $1 is the expected cluster state: `whole`, or `degraded` if one host is down.
 check_host() {
   if [[ $1 == whole ]]; then operator cluster --check; else refuses degraded operator cluster --check; fi
   refuses 0 grep -c "different tokens" said >/dev/null

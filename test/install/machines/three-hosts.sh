@@ -1,5 +1,5 @@
-# The stages of three-hosts.ts, with the commands of the manual. guest.sh runs them.
-# /disk has what people carry between machines, and `names`, which is the DNS.
+# Stages for three-hosts.ts, run by guest.sh. They use the commands from the manual. /disk holds the files
+# that an operator would copy between machines, and /disk/names stands in for DNS.
 home=/home/person
 
 as_person() { runuser -u person -- "$@"; }
@@ -10,9 +10,10 @@ point_name_here() {
   printf '%s\n' "$others" "$(address_of "$HOSTNAME") queue.example.com" >/disk/names.new
   mv /disk/names.new /disk/names
 }
-# Runs a command of the operator in the home folder. The output stays in `said`, and in `history` for the search for secrets.
+# Runs troika in the operator's home directory. Saves the output in `said`, and appends it to `history`, which
+# is later scanned for leaked secrets.
 operator() { (cd $home && troika "$@") 2>&1 | tee /trial/said | tee -a /trial/history; }
-# These two functions copy a folder between home folders, as scp does.
+# These two functions stand in for scp, copying a directory between two machines' home directories.
 send() { as_person tar -C $home -c "$1" >"/disk/$1.tar"; }
 receive() { as_person tar -C $home -x <"/disk/$1.tar" && rm "/disk/$1.tar"; }
 tell_client() { echo "$1" >/disk/addresses.new && mv /disk/addresses.new /disk/addresses; }
@@ -34,7 +35,7 @@ store() {
   echo '{ "S3_URL": "'"$url"'", "S3_ACCESS_KEY_ID": "troika", "S3_SECRET_ACCESS_KEY": "'"$secret"'" }' >/disk/bucket.json
 }
 
-# Takes the packages.
+# Installs the first server from release $1.
 first_server() {
   local file=()
   if [[ $1 == older ]]; then file=(--file $tokens); fi
@@ -56,13 +57,13 @@ first_server() {
   tell_client https://queue.example.com:8443
 }
 
-# Takes the packages of the pool.
+# Sets up the pool and the client. $1 is the pool's release.
 pool_and_client() {
   use-packages "$1"
   use_dns
   receive gpu-1
   receive app
-  # A pool of 0.7.0 learns no addresses.
+  # A 0.7.0 pool doesn't discover host addresses.
   if [[ $1 == older ]]; then cp /disk/addresses $home/gpu-1/url; fi
   cat >/opt/provers.json <<'JSON'
 {"circuits": {"blocks": {"strict": true, "run": ["/bin/sh", "-c", "sha256sum <\"$0\" >\"$1\"", "{file:block}", "{output}"]}}}
@@ -88,14 +89,15 @@ get_bucket() {
   test -z "$(find /var/lib/troika -path "*/store/files*" -type f)"
 }
 
-# Takes the number of a coordinator, and its machine.
+# Invites machine $2 to join as coordinator-$1.
 invite() {
   operator hosts invite "coordinator-$1=https://$(address_of "$2"):9443" --out "host-$1"
   refuses "Permission denied" runuser -u troika -- cat "$home/host-$1/invitation.json"
   send "host-$1"
 }
 
-# Takes the number of a coordinator, a text that the installer must print, and optionally the packages.
+# Accepts the invitation for coordinator-$1, and checks that the installer prints $2. $3 optionally selects
+# the release.
 accept() {
   use-packages "${3-current}"
   use_dns
@@ -114,10 +116,10 @@ give_away_tokens() {
   for name in admin backup; do cp /etc/troika/$name/token "/disk/ended/$name-of-$HOSTNAME"; done
 }
 
-# The first server's admin works on every host, so it outlives that server.
+# The first server's admin token works on every host, so it remains valid after that server is gone.
 keep_admin() { mv "/disk/ended/admin-of-$1" /disk/tokens/admin; }
 
-# Follows the advice that the installer has printed.
+# Rotates the admin token, as the installer advises.
 rotate_admin() {
   operator token admin --rotate --overlap 0 --out admin
   rm -r "${home:?}/admin"
@@ -143,7 +145,7 @@ revoke_token() {
 
 served_certificate() { openssl s_client -connect localhost:8443 </dev/null 2>/dev/null | openssl x509 -noout -fingerprint; }
 
-# Takes the packages. The host has the authority, so it renews its certificate.
+# Upgrades the host to release $1. The host has the CA key, so it renews its own certificate.
 upgrade_host() {
   local before=$(served_certificate)
   sha256sum /etc/troika/hosts/authority/* /etc/troika/{admin,backup}/token >kept
@@ -160,7 +162,7 @@ last_backup() {
   as_person sudo systemctl restart troika-backup
 }
 
-# Takes the machine whose backup is restored.
+# Restores from the backup of machine $1.
 restore_host() {
   use-packages current
   use_dns
@@ -171,7 +173,7 @@ restore_host() {
   point_name_here
 }
 
-# The next three stages follow the manual of 0.7.0. The first and the last one take the two new machines.
+# The next three stages follow the 0.7.0 manual. The first and last take the two new machines as arguments.
 released_directories() {
   if test -e /disk/bucket.json; then
     systemctl stop troika
@@ -205,7 +207,7 @@ upgrade_from_release() {
   host_runs current
 }
 
-# Takes the names of tokens.
+# Revokes the named tokens in the shared token file.
 end_shared_tokens() {
   for name in "$@"; do operator token $name --revoke --file $tokens; done
 }
@@ -215,7 +217,8 @@ finalize() {
   create_token late
 }
 
-# The remaining stages belong to the story `access`, which needs no store and no pool. This one takes the packages.
+# The remaining stages belong to the `access` scenario, which needs no file store or pool. Here, $1 is the
+# release to install.
 bare_server() {
   use-packages "$1"
   rm -rf /disk/{tokens,access}
@@ -235,7 +238,7 @@ share_own_tokens() {
   done
 }
 
-# Takes machines, and records which token works at which of them.
+# Records which tokens work on each of the given machines.
 record_access() {
   token_works app "$@"
   for token in /disk/tokens/*; do
@@ -249,7 +252,7 @@ same_access() {
   while read -r status token machine; do gets_status "$status" "$token" "$machine"; done </disk/access
 }
 
-# Takes the packages.
+# Switches the host to release $1.
 change_release() {
   use-packages "$1"
   operator hosts install
@@ -262,7 +265,7 @@ create_host_token() {
   cp $home/leaked/token /disk/leaked
 }
 
-# Takes the machine that has the token.
+# Revokes a leaked token that is configured on machine $1.
 revoke_host_token() {
   gets_status 200 /disk/leaked "$1"
   operator token --list
